@@ -12,13 +12,13 @@ permissions:
 jobs:
   release:
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: 360
     env:
       CONCLAVE_RELEASE: /mnt/release
     steps:
       - uses: actions/checkout@v4
         with:
-          # The kit `released` builds the libraries of earlier releases.
+          # The tests build the programs and libraries of earlier releases.
           fetch-depth: 0
           # The Dockerfile's build stage gets a copy of .git.
           persist-credentials: false

@@ -1,4 +1,4 @@
-"""Checks the checkers of the soak test in tests/soak. The full form also runs that test for two minutes."""
+"""Checks the checkers of the soak test in tests/soak, and runs that test for two minutes."""
 
 import math
 import os
@@ -7,7 +7,6 @@ import sys
 from pathlib import Path
 
 import pytest
-from harness import in_full_form
 
 SOAK = Path(__file__).parents[1] / "soak"
 sys.path.append(str(SOAK))
@@ -87,9 +86,7 @@ def test_cache_may_grow_only_to_its_limit(most, is_growing):
     assert Level.of(CACHE, [min(8 * minute, most) for minute in MINUTES]).is_growing == is_growing
 
 
-if in_full_form("two minutes of the soak test"):
-
-    def test_short_run_loses_nothing_and_its_backups_restore(tmp_path):
-        options = ["--binary", os.environ["CONCLAVE_BIN"], "--minutes", "2", "--report", tmp_path / "soak.md"]
-        subprocess.run([sys.executable, "-B", SOAK / "main.py", *options], check=True)
-        assert "- verdict: passed" in (tmp_path / "soak.md").read_text()
+def test_short_run_loses_nothing_and_its_backups_restore(tmp_path):
+    options = ["--binary", os.environ["CONCLAVE_BIN"], "--minutes", "2", "--report", tmp_path / "soak.md"]
+    subprocess.run([sys.executable, "-B", SOAK / "main.py", *options], check=True)
+    assert "- verdict: passed" in (tmp_path / "soak.md").read_text()

@@ -4,8 +4,6 @@ import re
 import subprocess
 from pathlib import Path
 
-from harness import in_full_form
-
 ROOT = Path(__file__).absolute().parents[2]
 README = (ROOT / "deploy/package/README.md").read_text()
 PREPARE = r"""
@@ -52,8 +50,6 @@ def test_units_can_write_the_folder_of_the_readme_and_have_no_access_to_docker()
 
 
 def test_units_run_containers_with_room_files_once_the_operator_allows_it():
-    if not in_full_form("units: containers under systemd"):
-        return
     start = commands("Run it on Debian").replace("sudo conclave token", "soon conclave token")
     may_use_docker = 'grep -q "^Groups:.*4242" "/proc/$(systemctl show --value -p MainPID conclave-worker)/status"'
     script = [PREPARE, start, f"if {may_use_docker}; then exit 1; fi", commands("Containers"), USE]

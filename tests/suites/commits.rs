@@ -1,7 +1,7 @@
 //! Checks commits on a cluster of real processes. The tests cover exactly-once effects while processes are killed,
 //! commits to a document that editors are changing at the same time, and commits in a room that has reached its limits.
 //!
-//! `cargo xtask chain --items N` runs the test in [`chain`] with N items.
+//! `cargo xtask long chain --items N` runs the test in [`chain`] with N items.
 
 mod chain;
 mod limits;

@@ -19,6 +19,16 @@ fn every_screen_and_rule_of_the_console_works_in_chromium() {
     enclosed(&[Need::Isolation], within, || async { console::run("run.mjs", &[], &binary()?).await });
 }
 
+/// The gate runs this one area.
+#[test]
+fn messages_appear_live_in_chromium() {
+    if let Err(missing) = Kit::find() {
+        return report_skipped(&test_name(), &missing);
+    }
+    let within = Duration::from_secs(600);
+    enclosed(&[Need::Isolation], within, || async { console::run("run.mjs", &["messages"], &binary()?).await });
+}
+
 #[test]
 fn the_console_shows_the_log_of_a_service_in_a_container() {
     if let Err(missing) = Kit::find() {

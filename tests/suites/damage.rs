@@ -24,7 +24,7 @@ use conclave_tests::site::{Layout, Site, enclosed};
 use conclave_workload::dice::{Dice, choose_and_print_seed};
 
 /// Number of files that this test damages under `cargo xtask test`: one round for each kind of file, on each of two
-/// clusters. Under `cargo xtask damage`, the default is 500 files.
+/// clusters. Under `cargo xtask long damage`, the default is 500 files.
 const DAMAGES: u64 = 2 * Part::ALL.len() as u64;
 const DAMAGES_VARIABLE: &str = "CONCLAVE_DAMAGES";
 const HOSTS: usize = 3;

@@ -23,7 +23,7 @@ use conclave_tests::worker::Worker;
 
 use self::fixture::User;
 
-/// The amount of work. `cargo xtask files` selects the full form, and sets the size of the large file.
+/// The amount of work. `cargo xtask long files` selects the full form, and sets the size of the large file.
 struct Scale {
     large_mib: u64,
     leftovers: usize,

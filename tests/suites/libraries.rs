@@ -6,6 +6,7 @@ mod nginx;
 mod program;
 mod python;
 mod scenarios;
+mod short;
 mod typescript;
 
 use std::path::{Path, PathBuf};

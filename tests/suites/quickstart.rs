@@ -20,7 +20,6 @@ use conclave_tests::checkout;
 use conclave_tests::claims::within;
 use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster, NodeConfig, binary, free_address};
 use conclave_tests::node::report_skipped;
-use conclave_tests::scale::in_full_form;
 use conclave_workload::patience::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -263,9 +262,6 @@ async fn curl_commands_in_the_http_docs_print_the_documented_output() -> Result<
 
 #[tokio::test]
 async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
-    if !in_full_form("quickstart: the packaged binary") {
-        return Ok(());
-    }
     let dpkg = Command::new("dpkg-shlibdeps").arg("--version").stdout(Stdio::null()).status().await;
     if let Err(error) = dpkg {
         let reason = anyhow::Error::from(error).context("dpkg-shlibdeps cannot be run");

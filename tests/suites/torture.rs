@@ -1,7 +1,7 @@
 //! Injects all kinds of faults at random into a loaded cluster of real processes. No acknowledged write may be lost,
 //! duplicated or reordered, and no unwritten value may appear.
 //!
-//! `cargo xtask torture --minutes N` runs the test for N minutes.
+//! `cargo xtask long torture --minutes N` runs the test for N minutes.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Checks the chart archive that `helm package` makes. `cargo xtask package-kubernetes` builds the same archive for
+//! Checks the chart archive that `helm package` makes. `cargo xtask release chart` builds the same archive for
 //! users.
 
 use std::fs;

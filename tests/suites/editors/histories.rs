@@ -13,7 +13,6 @@ use std::time::Duration;
 use anyhow::{Context, Error, Result, ensure};
 use conclave_document::MAX_NESTED_TYPES;
 use conclave_proto::v1::DescribeDocumentRequest;
-use conclave_tests::scale::small_or_full;
 use conclave_types::limits::{MAX_UPDATE_BYTES, MAX_UPDATE_CLIENTS};
 use conclave_workload::dice::choose_and_print_seed;
 use serde_json::json;
@@ -129,8 +128,7 @@ async fn smallest(mut failing: History, mut failure: Error, scene: &Fixture) -> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn document_copies_are_equal_after_random_editing_histories() {
-    let seconds =
-        env::var(SECONDS).ok().and_then(|seconds| seconds.parse().ok()).unwrap_or_else(|| small_or_full(1, 10));
+    let seconds = env::var(SECONDS).ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(10);
     let mut left = Duration::from_secs(seconds);
     let mut seed = choose_and_print_seed("histories") as u32;
     while !left.is_zero() {

@@ -5,7 +5,6 @@ use anyhow::{Result, ensure};
 use conclave_document::Replica;
 use conclave_proto::v1::PushUpdateRequest;
 use conclave_tests::node::{Editor, Protocol, State};
-use conclave_tests::scale::small_or_full;
 use conclave_types::YjsClient;
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES, UPDATE_PART_BYTES};
 
@@ -121,7 +120,7 @@ async fn after_an_awareness_flood_other_editors_see_the_newest_state() {
             let document = format!("notes/flood-{}", protocol.name());
             let [mut ada, mut bob] = two_editors(scene, protocol, &document).await?;
             let ada_is = ada.read().await?.client;
-            let updates: u32 = small_or_full(5_000, 20_000);
+            let updates: u32 = 20_000;
             ada.flood(updates).await?;
             ada.append("typed behind it").await?;
             let has_all = |state: &State| {

@@ -8,7 +8,6 @@ use conclave_tests::checkout;
 use conclave_tests::cluster::CLUSTER_TOKEN;
 use conclave_tests::evidence::size;
 use conclave_tests::node::{report_skipped, test_name};
-use conclave_tests::scale::small_or_full;
 use conclave_tests::site::{Need, enclosed};
 use conclave_tests::web::Web;
 use conclave_workload::patience::eventually;
@@ -49,8 +48,8 @@ fn schemathesis_finds_no_server_error_and_no_answer_outside_the_document() {
 
         let mut command = Command::new(python);
         command.arg("-B").arg(checkout::root().join("tests/openapi/check.py"));
-        let examples = [size(EXAMPLES, small_or_full(2, 4)), size(EXAMPLES, small_or_full(1, 4))];
-        command.args(examples.map(|count| count.to_string())).arg(small_or_full("8", "1"));
+        let examples = size(EXAMPLES, 4).to_string();
+        command.args([&examples, &examples, "1"]);
         command.env_clear().envs([("CONCLAVE_ADDRESS", &*address), ("CONCLAVE_TOKEN", &token), ("OPERATOR_KEY", key)]);
         let output = command.current_dir(cluster.folder()).kill_on_drop(true).output().await?;
         eprintln!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));

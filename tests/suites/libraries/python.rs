@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_tests::node::{report_skipped, test_name};
-use conclave_tests::scale::{in_full_form, small_or_full};
+use conclave_tests::scale::small_or_full;
 use conclave_tests::site::{Need, enclosed};
 use futures::future::try_join;
 
@@ -31,14 +31,12 @@ fn python_library_passes_the_scenarios_its_checks_and_the_examples_of_the_docs()
 
 #[test]
 fn python_library_passes_with_the_lowest_versions_of_its_dependencies() -> Result<()> {
-    if in_full_form(&test_name()) {
-        let packages = std::env::var(PACKAGES)?;
-        let python = format!("{packages}/venv/bin/python3");
-        let lowest = format!("{packages}/lowest");
-        let script = conclave_tests::checkout::root().join("clients/python/tests/lowest.py");
-        ensure!(std::process::Command::new(&python).arg(script).arg(&lowest).status()?.success());
-        enclosed(&[Need::Isolation], WITHIN, || Box::pin(run(python.clone(), Some(lowest.clone()))));
-    }
+    let packages = std::env::var(PACKAGES)?;
+    let python = format!("{packages}/venv/bin/python3");
+    let lowest = format!("{packages}/lowest");
+    let script = conclave_tests::checkout::root().join("clients/python/tests/lowest.py");
+    ensure!(std::process::Command::new(&python).arg(script).arg(&lowest).status()?.success());
+    enclosed(&[Need::Isolation], WITHIN, || Box::pin(run(python.clone(), Some(lowest.clone()))));
     Ok(())
 }
 

@@ -49,6 +49,16 @@ async fn on_a_healthy_cluster(stage: &Stage, player: &Player) -> Result<()> {
         .map(drop)
 }
 
+pub(super) async fn each_job_has_one_effect(stage: &Stage, sender: &Player, worker: &Player) -> Result<()> {
+    const JOBS: u64 = 100;
+    let room = stage.room(worker, "jobs").await?;
+    stage.play(sender, &["send", &room, &JOBS.to_string()])?.finish().await?;
+    let worker = stage.play(worker, &["work", &room, "30000"])?;
+    wait_for_acks(stage, &room, JOBS).await?;
+    worker.finish().await?;
+    check_effects(stage, &room, JOBS).await
+}
+
 /// Checks that each job has one effect while the room's leader, the gateway and two workers are killed.
 async fn jobs_survive_kills(stage: &Stage, player: &Player) -> Result<()> {
     let jobs: u64 = small_or_full(1_000, 10_000);

@@ -5,14 +5,14 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use conclave_tests::cluster::CLUSTER_TOKEN;
 use conclave_tests::node::{report_skipped, test_name};
-use conclave_tests::scale::{in_full_form, small_or_full};
+use conclave_tests::scale::small_or_full;
 use conclave_tests::{browser, checkout};
 use futures::future::join;
 
 use super::{Player, Stage, Stages, python, scenarios};
 
 /// Environment variable that names the folder in which the library's pinned packages are installed.
-const PACKAGES: &str = "CONCLAVE_TYPESCRIPT_LIBRARY";
+pub(super) const PACKAGES: &str = "CONCLAVE_TYPESCRIPT_LIBRARY";
 
 #[tokio::test]
 async fn typescript_library_passes_the_scenarios_its_checks_and_the_examples_of_the_docs() -> Result<()> {
@@ -21,7 +21,7 @@ async fn typescript_library_passes_the_scenarios_its_checks_and_the_examples_of_
 
 #[tokio::test]
 async fn typescript_library_passes_with_the_lowest_versions_of_its_dependencies() -> Result<()> {
-    if in_full_form(&test_name()) { Box::pin(run("lowest")).await } else { Ok(()) }
+    Box::pin(run("lowest")).await
 }
 
 async fn run(versions: &str) -> Result<()> {

@@ -7,14 +7,12 @@ use anyhow::{Context, Result, ensure};
 use conclave_tests::checkout;
 use conclave_tests::mesh::create_account_key;
 use conclave_tests::node::report_skipped;
-use conclave_tests::scale::in_full_form;
 use futures::future::try_join_all;
 
 use crate::mesh_team::packages::{describe, find_python, isolated_command};
 use crate::mesh_team::{DEFAULT_CLAIM_TTL, print_result, with_cluster};
 
-/// Values for the kit's flag `--protocol`: the newest MCP version, and the version that Codex uses. The small form
-/// takes only the first; the scenarios about old clients choose the second by themselves.
+/// Values for the kit's flag `--protocol`: the newest MCP version, and the version that Codex uses.
 const PROTOCOLS: [&str; 2] = ["auto", "2025-06-18"];
 /// Last output line of the acceptance kit (an external test program) if all its scenarios pass. A skipped scenario does
 /// not count as passed.
@@ -33,10 +31,9 @@ async fn external_mcp_tests_pass_on_three_hosts() {
     with_cluster(4, DEFAULT_CLAIM_TTL, async |cluster| {
         let keys = [create_account_key(cluster, "first").await, create_account_key(cluster, "second").await];
         let url = format!("{}/mcp", cluster.address());
-        let protocols = if in_full_form("kit mcp: older versions of MCP") { &PROTOCOLS[..] } else { &PROTOCOLS[..1] };
-        let outputs = try_join_all(protocols.iter().map(|protocol| run(&python, &kit, &url, &keys, protocol))).await?;
+        let outputs = try_join_all(PROTOCOLS.iter().map(|protocol| run(&python, &kit, &url, &keys, protocol))).await?;
         let mut failures = Vec::new();
-        for (protocol, output) in protocols.iter().zip(outputs) {
+        for (protocol, output) in PROTOCOLS.iter().zip(outputs) {
             let text = String::from_utf8_lossy(&output.stdout);
             let lines: Vec<&str> = text.lines().collect();
             for line in &lines[lines.len().saturating_sub(PRINTED_LINES)..] {

@@ -13,7 +13,7 @@ use rustix::process::Signal;
 
 use super::{COUNTING, create, numbers, request};
 
-/// Variable with the number of rounds of faults; `cargo xtask transfers` sets it.
+/// Variable with the number of rounds of faults; `cargo xtask long transfers` sets it.
 const ROUNDS: &str = "CONCLAVE_TRANSFER_ROUNDS";
 const SETTINGS: [(&str, &str); 2] =
     [("CONCLAVE_WORKER_LEASE", "2s"), ("CONCLAVE_WORKER_LOG", "info,conclave_table_server=debug")];

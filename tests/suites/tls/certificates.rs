@@ -58,11 +58,23 @@ impl Expected {
 
 #[tokio::test]
 async fn client_programs_can_call_a_gateway_only_with_valid_certificates() -> Result<()> {
-    let (tools, missing): (Vec<_>, Vec<_>) = Tool::find_all().into_iter().partition(Result::is_ok);
+    Box::pin(check_tools(Tool::find_commands())).await
+}
+
+#[tokio::test]
+async fn example_clients_can_call_a_gateway_only_with_valid_certificates() -> Result<()> {
+    Box::pin(check_tools(Tool::find_examples())).await
+}
+
+async fn check_tools(found: Vec<Result<Tool>>) -> Result<()> {
+    let (tools, missing): (Vec<_>, Vec<_>) = found.into_iter().partition(Result::is_ok);
     let tools: Vec<Tool> = tools.into_iter().flatten().collect();
     let missing: Vec<String> = missing.into_iter().filter_map(Result::err).map(|lack| format!("{lack:#}")).collect();
     if !missing.is_empty() {
         report_skipped("some tools in the table of certificates", &anyhow!(missing.join("; ")));
+    }
+    if tools.is_empty() {
+        return Ok(());
     }
     with_tls_cluster(1, async |cluster, certificates| {
         let token = cluster.token("newcomer").await?;

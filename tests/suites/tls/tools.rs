@@ -44,14 +44,17 @@ pub enum Tool {
 }
 
 impl Tool {
-    /// Returns one result for each tool. If a tool is missing on this machine, its result is an error that names the
-    /// tool.
-    pub fn find_all() -> Vec<Result<Tool>> {
+    /// Returns one result for each command-line tool. The error names a tool that is missing on this machine.
+    pub fn find_commands() -> Vec<Result<Tool>> {
         let grpcurl = std::env::var_os(GRPCURL).map_or_else(|| PathBuf::from("grpcurl"), PathBuf::from);
         let version = std::process::Command::new(&grpcurl).arg("-version").output();
         let grpcurl = version.map(|_| Tool::Grpcurl(grpcurl)).context("grpcurl is not installed");
-        let examples = [&PYTHON, &GO, &NODE, &JAVA].map(|example| Ok(Tool::Example(example, example.folder()?)));
-        [Ok(Tool::Openssl), grpcurl, Ok(Tool::CommandLine)].into_iter().chain(examples).collect()
+        vec![Ok(Tool::Openssl), grpcurl, Ok(Tool::CommandLine)]
+    }
+
+    /// Like [`Tool::find_commands`], for the example programs.
+    pub fn find_examples() -> Vec<Result<Tool>> {
+        [&PYTHON, &GO, &NODE, &JAVA].map(|example| Ok(Tool::Example(example, example.folder()?))).into()
     }
 
     pub fn name(&self) -> &'static str {

@@ -14,8 +14,8 @@
 //! - bolero runs in one process, so it cannot report which input overflowed the stack.
 //! - bolero adds about twenty dependencies.
 //!
-//! `cargo test -p conclave-fuzz` runs the same inputs every time; `cargo xtask fuzz` runs new inputs for minutes. The
-//! fuzzer prints each failing input as a line to add to `corpus/regressions.txt`. The inputs in that file run first.
+//! `cargo test -p conclave-fuzz` runs the same inputs every time; `cargo xtask long fuzz` runs new inputs for minutes.
+//! The fuzzer prints each failing input as a line to add to `corpus/regressions.txt`. That file's inputs run first.
 //! `cargo run -p conclave-fuzz -- <that line>` replays a single failing input.
 
 pub mod corpus;

@@ -1,4 +1,4 @@
-//! Fuzzes every target with a fixed set of inputs, or with new inputs for the time that `cargo xtask fuzz` sets.
+//! Fuzzes every target with a fixed set of inputs, or with new inputs for the time that `cargo xtask long fuzz` sets.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -11,25 +11,13 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-use crate::{checkout, compilers, features, space};
+use crate::{checkout, compilers, space};
 
 pub struct Cargo {
     root: PathBuf,
     target: PathBuf,
     compilers: Vec<(&'static str, OsString)>,
 }
-
-/// Selects the packages of an optimised build. Builds with the same selection get the same features, and so share their
-/// compiled dependencies.
-const SELECTION: [&str; 7] = [
-    "--release",
-    "--workspace",
-    "--exclude=conclave-simulation",
-    "--exclude",
-    COMPARISON,
-    "--exclude",
-    features::PACKAGE,
-];
 
 /// Lets the compiler's allocator use huge pages, which saves CPU time in virtual machines.
 const HUGE_PAGES: (&str, &str) = ("MALLOC_CONF", "thp:always,metadata_thp:always");
@@ -136,17 +124,6 @@ impl Cargo {
     /// The compiled crates are still shared.
     pub fn separate_output(&self, build: &mut Command, name: &str) {
         build.env("CARGO_BUILD_BUILD_DIR", &self.target).env("CARGO_TARGET_DIR", self.target.join(name));
-    }
-
-    /// Returns the command that builds the binary `name` in the profile `release`.
-    pub fn binary_command(&self, name: &str) -> Command {
-        let mut command = self.command("build");
-        command.args(SELECTION).args(["--locked", "--bin", name]);
-        command
-    }
-
-    pub fn build_binary(&self, name: &str) -> Result<PathBuf> {
-        self.build_and_locate_binary(self.binary_command(name), name)
     }
 
     /// Builds the binary `conclave` without RocksDB, as quickly as possible, and returns its path.

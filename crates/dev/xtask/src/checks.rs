@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::cargo::Cargo;
 use crate::packages::{LINTERS, MCP, PYTHON_LIBRARY};
+use crate::programs::CARGO_MACHETE;
 use crate::quick_build::{ALL_TESTS, CLI, Packages, QuickBuild};
 use crate::steps::Steps;
 use crate::tally::Tally;
@@ -44,7 +45,24 @@ pub fn of_sources(cargo: &Cargo, steps: &mut Steps) -> Result<()> {
     steps.check("layering", || layering::check(cargo).map(print_findings));
     steps.check("bans, licences and sources of third-party crates", || deny::rules_hold(cargo));
     steps.check("features of third-party crates", || features::check(cargo).map(print_findings));
+    steps.check("unused dependencies", || uses_all_dependencies(cargo));
     Ok(())
+}
+
+/// Runs cargo-machete on every package except that of [`features`], which has no code.
+fn uses_all_dependencies(cargo: &Cargo) -> Result<bool> {
+    let manifests = cargo.manifests()?;
+    let packages = manifests["packages"].as_array().into_iter().flatten();
+    let packages = packages.filter(|package| package["name"] != features::PACKAGE);
+    let mut machete = Command::new(CARGO_MACHETE.installed_or_built(cargo)?);
+    // With this variable, it would take its first argument for the name of a subcommand of cargo.
+    machete.env_remove("CARGO").args(packages.filter_map(|package| package["manifest_path"].as_str()));
+    let output = machete.output().context("cannot run cargo-machete")?;
+    if !output.status.success() {
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        text.lines().filter(|line| !line.ends_with("Good job!")).for_each(|line| println!("{line}"));
+    }
+    Ok(output.status.success())
 }
 
 /// Fails if the quick build has warnings, which include clippy's. Cargo repeats them for crates that are up to date.
@@ -114,7 +132,7 @@ pub fn fix(build: &QuickBuild) -> Result<ExitCode> {
     let clippy = ["--fix", "--allow-dirty", "--allow-staged", "--all-targets"];
     let mut success = succeeds(build.command("clippy", &Packages::All).args(clippy))?;
     success &= succeeds(build.cargo.command("fmt").arg("--all"))?;
-    success &= succeeds(build.nextest(&Packages::All, &ALL_TESTS)?.args(GOLDEN).env(REWRITE, "1"))?;
+    success &= succeeds(build.nextest("run", &Packages::All, &ALL_TESTS)?.args(GOLDEN).env(REWRITE, "1"))?;
     build.cargo.remember()?;
     Ok(if success { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -24,9 +24,7 @@ mod links;
 mod long_run;
 mod mutations;
 mod needs;
-mod pack_kubernetes;
 mod pack_mesh;
-mod pack_release;
 mod packages;
 mod page;
 mod programs;
@@ -53,6 +51,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::cargo::Cargo;
 use crate::quick_build::QuickBuild;
+use crate::scale::small_or_full;
 use crate::setup::Purpose;
 use crate::steps::{Skips, Steps};
 
@@ -62,24 +61,24 @@ cargo xtask <task>
   dev [args]            build, then start three hosts and a gateway on loopback; arguments go to `conclave dev`
   try [args]            build without RocksDB, and start `conclave dev` in memory; data is lost at exit
   install [--root DIR]  build both optimised programs, and copy them to DIR/bin; the default is ~/.cargo/bin
-  test                  run the checks and tests of CI; the last line is `N passed, N failed`
+  test                  run the gate: the checks and tests of CI; the last line is `N passed, N failed`
   test -p CRATE [args]  build and test only that crate; arguments such as a test's name go to cargo-nextest
   test <args>           build all crates, and run the tests that these arguments of cargo-nextest select
-  ci                    run only the checks: links, format, layering, deny.toml, linters and rustdoc; changes no file
+  ci                    run only the checks: links, format, layering, dependencies, linters and rustdoc; changes no file
   fix                   apply automatic fixes and rewrite the generated files
   features              update crates/dev/features and Cargo.lock after a change of dependencies
 
-Long runs, which `test` leaves out or runs in a small form:
+Long runs, which `test` leaves out or runs at a smaller size:
 
-  power [--cuts N]      cut the power of loaded hosts N times and write a report
-  damage [--damages N]  damage the files of hosts N times and write a report
+  long NAME [--seed S]  run one test at length, and write a report; NAME and the flag for its size are one of:
+    power [--cuts N]        cut the power of loaded hosts
+    damage [--damages N]    damage the files of hosts
+    torture [--minutes N]   inject random faults
+    chain [--items N]       pass items through three stages of workers while processes are killed
+    files [--mib N]         transfer a large file while hosts are killed
+    transfers [--rounds N]  move amounts between SQL rows through rounds of faults
+    fuzz [--minutes N]      fuzz updates, messages, frames and log entries
   mutations             plant seven bugs, one at a time, and check that the suites catch each
-  torture [--minutes N] [--seed S]
-                        inject random faults for N minutes and write a report
-  chain [--items N]     pass N items through three stages of workers while processes are killed, and write a report
-  files [--mib N]       transfer a file of N MiB, by default 1024, while hosts are killed, and write a report
-  transfers [--rounds N]
-                        move amounts between SQL rows through N rounds of faults, and write a report
   sim [--seeds FROM..TO] [--minutes M] [--seed N] [--mutations] [--expiries N] [--grow] [--copies] [--slow]
       [--regroup] [--protocol] [--optimised]
                         simulate many seeds and write a report; --seed prints the timeline of one; --mutations counts
@@ -89,8 +88,6 @@ Long runs, which `test` leaves out or runs in a small form:
                         --slow delays the network for the whole run; --regroup keeps reassigning shards;
                         --protocol runs only Raft groups, and gives each reassignment a mishap;
                         --optimised makes a separate, faster build for a long run
-  fuzz [--minutes N] [--seed S]
-                        fuzz updates, messages, frames and log entries for N minutes and write a report
   agents [editors | direct | conformance]
                         let the real Codex and Gemini CLI finish ten tasks, and run the MCP conformance suite
   soak [--minutes N]    use every feature on the programs that ship, while roles are killed, and write a report
@@ -113,16 +110,13 @@ Benchmarks, packages and tools:
   bench everything      run all benchmarks; about three hours
   release [STEP…] [--list] [--again] [--image NAME]
                         make the image, packages, chart and libraries, then test those files; see deploy/README.md
-  package               build without Docker, then make a release archive, a Debian package and the archive of `conclave-mesh`
   package-mesh [--target TRIPLE]
                         build only `conclave-mesh`, without RocksDB, then make its archive and a checksum
-  package-kubernetes [--chart-only | --without-docker]
-                        make the packaged chart and the archive of the image; needs Docker or Buildah
   dashboards            build, then draw the dashboards of a loaded cluster into docs/; needs Python and Prometheus
   page                  rebuild the assets of the console; needs Node
   setup                 install the tools for building, checking and testing; other tasks install what they need
 
-CONCLAVE_FULL=1 makes `test` run the full form of each test: more cases, seeds, faults and versions.
+CONCLAVE_FULL=1 makes `test` run the full form: all suites, and more cases, seeds and faults.
 CONCLAVE_BIN names a binary for `bench`, `kube` and `soak` to use instead of that of `release` or a new build.
 CARGO_TARGET_DIR sets the build directory; the default is ${XDG_CACHE_HOME:-~/.cache}/conclave/target.
 ";
@@ -146,21 +140,15 @@ fn run() -> Result<ExitCode> {
         "dev" => dev(&prepared_quick_build(Purpose::Build)?, &rest),
         "try" => run_in_memory_cluster(&prepared(Purpose::Trial)?, &rest),
         "install" => install::run(&rest),
-        "test" if rest.is_empty() => run_steps(Purpose::Faults, test_run::everything),
+        "test" if rest.is_empty() => run_steps(small_or_full(Purpose::Faults, Purpose::FullForm), test_run::everything),
         "test" => run_steps(Purpose::Build, |build, steps| test_run::selection(build, steps, &rest)),
         needs::TASK => needs::provide(&rest),
         "features" => features::rewrite(&Cargo::find()?).map(|()| ExitCode::SUCCESS),
         leash::TASK => leash::run(&rest),
-        "power" => reports::power(&prepared_quick_build(Purpose::Faults)?, &rest),
-        "damage" => reports::damage(&prepared_quick_build(Purpose::Faults)?, &rest),
+        "long" => reports::run(&rest),
         "mutations" => mutations::run(&prepared_quick_build(Purpose::Faults)?),
-        "torture" => reports::torture(&prepared_quick_build(Purpose::Faults)?, &rest),
-        "chain" => reports::chain(&prepared_quick_build(Purpose::Build)?, &rest),
         "agents" => agents::run(&prepared_quick_build(Purpose::Faults)?, &rest),
-        "files" => reports::files(&prepared_quick_build(Purpose::Build)?, &rest),
-        "transfers" => reports::transfers(&prepared_quick_build(Purpose::Build)?, &rest),
         engine::TASK => engine::build_for_dev(&QuickBuild::set_up(Cargo::find()?)?, &rest),
-        "fuzz" => reports::fuzz(&prepared_quick_build(Purpose::Build)?, &rest),
         "sim" => simulation::run(&prepared_quick_build(Purpose::Build)?, &rest),
         "ci" => run_steps(Purpose::Faults, checks::run),
         "advisories" => deny::advisories(&Cargo::find()?),
@@ -172,13 +160,11 @@ fn run() -> Result<ExitCode> {
         },
         "release" => release::run(&rest),
         "soak" => soak::run(&rest),
-        "package" => pack_release::run(&prepared(Purpose::Build)?),
         "package-mesh" => pack_mesh::run(&prepared(Purpose::Trial)?, &rest),
-        "package-kubernetes" => pack_kubernetes::run(&rest),
         "kube" => kube::run(&rest),
         "dashboards" => draw_dashboards(&prepared_quick_build(Purpose::Faults)?),
         "page" => page::run(&Cargo::find()?),
-        "setup" => install_programs(&prepared(Purpose::Faults)?),
+        "setup" => install_programs(&prepared(Purpose::FullForm)?),
         "" | "help" | "--help" | "-h" => print_usage(),
         unknown => bail!("there is no task `{unknown}`\n\n{USAGE}"),
     }

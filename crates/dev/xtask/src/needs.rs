@@ -11,9 +11,10 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail};
 
 use crate::cargo::{self, Cargo};
-use crate::packages::{self, Pins};
+use crate::packages::{self, CHART, MESHAGENT, OPENAPI, Pins};
 use crate::programs::{GRPCURL, GRPCURL_VARIABLE, SEAWEEDFS_VARIABLE, seaweedfs};
 use crate::quick_build::QuickBuild;
+use crate::scale::small_or_full;
 use crate::{checkout, clients, released, setup};
 
 /// Name of the internal task that calls [`provide`]. It is not meant to be typed by users.
@@ -44,10 +45,14 @@ pub fn provide(names: &[String]) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Installs the needs of all tests in advance, except system packages and the release.
-pub fn install_all(cargo: &Cargo) -> Variables {
-    let needs = packages::FOR_TESTS.map(Need::Pinned).into_iter();
-    install(needs.chain([Need::SeaweedFs, Need::Grpcurl, Need::ExampleClients]), cargo.root(), &cargo.tools())
+/// Installs needs beside the build, except system packages and the release, and returns the variables for the kit
+/// `released`. cargo-nextest installs any other need before the tests start.
+pub fn install_in_advance(cargo: &Cargo) -> Variables {
+    let only_full_form = [OPENAPI.name, MESHAGENT.name, CHART.name];
+    let is_wanted = |pins: &&Pins| small_or_full(!only_full_form.contains(&pins.name), true);
+    let needs = packages::FOR_TESTS.into_iter().filter(is_wanted).map(Need::Pinned);
+    let needs = needs.chain([Need::SeaweedFs, Need::Grpcurl]).chain(small_or_full(None, Some(Need::ExampleClients)));
+    install(needs, cargo.root(), &cargo.tools())
 }
 
 /// A need that stays missing has no variable, which makes its tests report a skip.

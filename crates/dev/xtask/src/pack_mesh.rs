@@ -11,10 +11,9 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::cargo::Cargo;
 use crate::long_run::printed;
-use crate::pack_release::host_target;
 use crate::setup::is_program_installed;
 
-pub const BINARY: &str = "conclave-mesh";
+const BINARY: &str = "conclave-mesh";
 const PACKAGE: &str = "conclave-mesh-cli";
 
 /// A C compiler for another platform. It links the binary, and compiles the C code of the TLS library.
@@ -68,7 +67,7 @@ pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
 }
 
 /// Packs a built binary with the licences, and prints the paths of the archive and the checksum.
-pub fn pack(cargo: &Cargo, binary: &Path, target: &str) -> Result<()> {
+fn pack(cargo: &Cargo, binary: &Path, target: &str) -> Result<()> {
     let name = format!("{BINARY}-{}-{target}", env!("CARGO_PKG_VERSION"));
     // Create the files in a temporary folder, so that the output folder never holds incomplete files.
     let work = cargo.packages().join(format!("{name}.next"));
@@ -94,6 +93,13 @@ pub fn pack(cargo: &Cargo, binary: &Path, target: &str) -> Result<()> {
         println!("{}", path.display());
     }
     fs::remove_dir_all(&work).with_context(|| format!("cannot remove {}", work.display()))
+}
+
+/// Returns this machine's target triple, such as `x86_64-unknown-linux-gnu`.
+fn host_target() -> Result<String> {
+    let version = printed(Command::new("rustc").arg("-vV"))?;
+    let target = version.lines().find_map(|line| line.strip_prefix("host: "));
+    Ok(target.context("rustc does not name this machine")?.to_owned())
 }
 
 fn parse_target_argument(arguments: &[String]) -> Result<Option<&str>> {

@@ -88,6 +88,12 @@ pub const MESHAGENT: Pins = Pins {
         "newest-cli.requirements.txt",
     ],
 };
+/// The part of [`MESHAGENT`] that the gate needs: the newest SDKs.
+pub const MESHAGENT_SDK: Pins = Pins {
+    name: "meshagent-sdk",
+    files: &["package.json", "package-lock.json", "newest.requirements.txt"],
+    ..MESHAGENT
+};
 /// The Python library's dependencies and build tools, the suites of its adapters, and nats-py.
 pub const PYTHON_LIBRARY: Pins = Pins {
     name: "python-library",
@@ -145,8 +151,19 @@ pub const CHART: Pins = Pins {
 };
 
 /// The sets of pinned packages that tests use. The tests are told the folder in which each set is installed.
-pub const FOR_TESTS: [&Pins; 10] =
-    [&TYPESCRIPT_LIBRARY, &EDITORS, &BROWSER, &IDENTITY, &MCP, &MESHAGENT, &OPENAPI, &PYTHON_LIBRARY, &PAGE, &CHART];
+pub const FOR_TESTS: [&Pins; 11] = [
+    &TYPESCRIPT_LIBRARY,
+    &EDITORS,
+    &BROWSER,
+    &IDENTITY,
+    &MCP,
+    &MESHAGENT,
+    &MESHAGENT_SDK,
+    &OPENAPI,
+    &PYTHON_LIBRARY,
+    &PAGE,
+    &CHART,
+];
 
 impl Pins {
     /// Installs the packages for tests and returns their folder, or `None` if the installation fails. After a failed

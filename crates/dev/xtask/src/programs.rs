@@ -43,6 +43,8 @@ pub const PYTHON: Package = Package { name: "python", version: "3.13.16", build:
 pub const NEXTEST: Program = Program(Package { name: "cargo-nextest", version: "0.9.132", build: "*" });
 /// Checks third-party crates against `deny.toml`.
 pub const CARGO_DENY: Program = Program(Package { name: "cargo-deny", version: "0.19.0", build: "*" });
+/// Finds dependencies that a crate declares and does not use.
+pub const CARGO_MACHETE: Program = Program(Package { name: "cargo-machete", version: "0.9.1", build: "*" });
 /// Installs Python packages in a fraction of pip's time.
 pub const UV: Program = Program(Package { name: "uv", version: "0.12.21", build: "*" });
 /// An independent gRPC client, used by the `tls` suite.
@@ -61,7 +63,7 @@ const HELM: Package = Package { name: "kubernetes-helm", version: "4.2.0", build
 pub const COMPOSE: Program = Program(Package { name: "docker-compose", version: "5.5.1", build: "*" });
 
 /// The programs that `cargo xtask setup` installs.
-pub const ALL: [&Program; 3] = [&NEXTEST, &CARGO_DENY, &GRPCURL];
+pub const ALL: [&Program; 4] = [&NEXTEST, &CARGO_DENY, &CARGO_MACHETE, &GRPCURL];
 
 /// Installs SeaweedFS if needed and returns the path of its executable.
 pub fn seaweedfs(tools: &Path) -> Result<PathBuf> {

@@ -62,7 +62,7 @@ exec "$compiler" "$@"
 #[derive(Debug, PartialEq, Eq)]
 pub enum Packages {
     All,
-    AllBut(&'static str),
+    AllBut(&'static [&'static str]),
     Only(Vec<String>),
 }
 
@@ -74,7 +74,7 @@ impl Packages {
     pub fn include(&self, package: &str) -> bool {
         match self {
             Packages::All => true,
-            Packages::AllBut(name) => *name != package,
+            Packages::AllBut(names) => !names.contains(&package),
             Packages::Only(names) => names.iter().any(|name| name == package),
         }
     }
@@ -83,7 +83,10 @@ impl Packages {
         let mut arguments = vec!["--locked", WITH_FAULTS];
         match self {
             Packages::All => arguments.push("--workspace"),
-            Packages::AllBut(name) => arguments.extend(["--workspace", "--exclude", name]),
+            Packages::AllBut(names) => {
+                arguments.push("--workspace");
+                arguments.extend(names.iter().flat_map(|name| ["--exclude", name]));
+            }
             Packages::Only(names) => {
                 let names = names.iter().map(String::as_str).chain([features::PACKAGE]);
                 arguments.extend(names.flat_map(|name| ["--package", name]));
@@ -126,12 +129,12 @@ impl QuickBuild {
         command
     }
 
-    /// Returns the command that runs the tests in `targets` with cargo-nextest, and installs that program if needed.
-    pub fn nextest(&self, packages: &Packages, targets: &[&str]) -> Result<Command> {
+    /// Returns the command `cargo nextest <verb>` for the tests in `targets`, and installs that program if needed.
+    pub fn nextest(&self, verb: &str, packages: &Packages, targets: &[&str]) -> Result<Command> {
         let program = NEXTEST.installed_or_built(&self.cargo)?;
         let mut command = self.with_environment(self.cargo.with_environment(program));
         // `#[ignore]` must not hide a test.
-        command.args(["nextest", "run", "--run-ignored=all", "--cargo-profile", PROFILE]);
+        command.args(["nextest", verb, "--run-ignored=all", "--cargo-profile", PROFILE]);
         command.args(packages.arguments()).args(packages.engine_feature()).args(targets);
         // The setup scripts call this program.
         let own_folder = std::env::current_exe()?.parent().context("xtask is in no folder")?.to_owned();

@@ -10,7 +10,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 
 use self::progress::{Outcome, Progress};
 use self::steps::{IMAGE, STEPS, Step};
@@ -52,17 +52,6 @@ impl Options {
 
 pub fn run(arguments: &[String]) -> Result<ExitCode> {
     Ok(if passes(&Options::parse(arguments)?)? { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// Runs the named steps, and prints the paths of their archives.
-pub fn make(names: &[&str]) -> Result<()> {
-    let steps = names.iter().map(|name| Step::named(STEPS, name)).collect::<Result<_>>()?;
-    ensure!(passes(&Options { steps, ..Options::default() })?, "a step failed");
-    for name in names {
-        let paths = fs::read_dir(folder()?.join(name))?.flatten().map(|entry| entry.path());
-        paths.filter(|path| path.extension().is_some()).for_each(|path| println!("{}", path.display()));
-    }
-    Ok(())
 }
 
 fn passes(options: &Options) -> Result<bool> {

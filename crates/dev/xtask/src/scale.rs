@@ -1,4 +1,4 @@
-//! Chooses between the small form of the test run, which CI uses, and its full form. The tests inherit the variable.
+//! Chooses between the gate, which CI runs, and the full form. The tests inherit the variable.
 
 /// Returns `full` if the variable `CONCLAVE_FULL` is set, and `small` otherwise.
 pub fn small_or_full<T>(small: T, full: T) -> T {

@@ -4,7 +4,7 @@
 //! - ccache is optional. With ccache, compiling RocksDB for a second target directory takes about a minute.
 //! - Suites that inject network, disk and clock faults need system tools, and are skipped if the tools are missing.
 //! - Tests that need Chromium or Node are skipped if that program is missing.
-//! - cargo-nextest, cargo-deny and grpcurl have no Debian package (see [`crate::programs`]).
+//! - cargo-nextest, cargo-deny, cargo-machete and grpcurl have no Debian package (see [`crate::programs`]).
 //! - Products that Conclave is benchmarked against, such as RabbitMQ, are installed only when that benchmark runs.
 
 use std::path::{Path, PathBuf};
@@ -18,9 +18,11 @@ pub enum Purpose {
     /// Build without RocksDB.
     Trial,
     Build,
-    /// Packages for building Conclave, plus the system tools with which some test suites inject faults or inspect
-    /// Conclave.
+    /// Packages for building Conclave, plus the system tools with which the gate's checks and tests inject faults or
+    /// inspect Conclave.
     Faults,
+    /// Those packages, plus the ones that only the suites of the full form need.
+    FullForm,
     /// Packages for building Conclave and comparing it with RabbitMQ.
     RabbitMq,
     /// Packages needed to build Conclave and to benchmark it against Debian's etcd.
@@ -37,7 +39,8 @@ impl Purpose {
         match other {
             Purpose::Trial => true,
             Purpose::Build => self != Purpose::Trial,
-            Purpose::Faults | Purpose::RabbitMq | Purpose::Etcd | Purpose::Redis | Purpose::Release => self == other,
+            Purpose::Faults => matches!(self, Purpose::Faults | Purpose::FullForm),
+            Purpose::FullForm | Purpose::RabbitMq | Purpose::Etcd | Purpose::Redis | Purpose::Release => self == other,
         }
     }
 }
@@ -68,7 +71,6 @@ const NEEDS: &[Need] = &[
     wanted(Purpose::Faults, "iptables", "iptables", || is_program_installed("iptables")),
     wanted(Purpose::Faults, "mkfs.ext4", "e2fsprogs", || is_program_installed("mkfs.ext4")),
     wanted(Purpose::Faults, "faketime", "faketime", || is_program_installed("faketime")),
-    wanted(Purpose::Faults, "protoc with its protos", "protobuf-compiler libprotobuf-dev", has_protoc),
     wanted(Purpose::Faults, "curl", "curl", || is_program_installed("curl")),
     wanted(Purpose::Faults, "nginx", "nginx", || is_program_installed("nginx")),
     wanted(Purpose::Faults, "jq", "jq", || is_program_installed("jq")),
@@ -78,12 +80,13 @@ const NEEDS: &[Need] = &[
     wanted(Purpose::Faults, "Python with virtual environments", "python3-venv", has_python_venv),
     wanted(Purpose::Faults, "Node", "nodejs npm", crate::packages::has_node),
     wanted(Purpose::Faults, "ShellCheck", "shellcheck", || is_program_installed("shellcheck")),
-    wanted(Purpose::Faults, "a keychain", "gnome-keyring dbus-daemon dbus-bin", has_keychain),
-    wanted(Purpose::Faults, "Docker", DOCKER, || ["dockerd", "docker"].into_iter().all(is_program_installed)),
-    wanted(Purpose::Faults, "Podman", PODMAN, has_podman),
-    wanted(Purpose::Faults, "a registry of images", "docker-registry", || is_program_installed("docker-registry")),
-    wanted(Purpose::Faults, "systemd", "systemd", || is_program_installed("/usr/lib/systemd/systemd")),
-    wanted(Purpose::Faults, "dpkg-shlibdeps", "dpkg-dev", || is_program_installed("dpkg-shlibdeps")),
+    wanted(Purpose::FullForm, "protoc with its protos", "protobuf-compiler libprotobuf-dev", has_protoc),
+    wanted(Purpose::FullForm, "a keychain", "gnome-keyring dbus-daemon dbus-bin", has_keychain),
+    wanted(Purpose::FullForm, "Docker", DOCKER, || ["dockerd", "docker"].into_iter().all(is_program_installed)),
+    wanted(Purpose::FullForm, "Podman", PODMAN, has_podman),
+    wanted(Purpose::FullForm, "a registry of images", "docker-registry", || is_program_installed("docker-registry")),
+    wanted(Purpose::FullForm, "systemd", "systemd", || is_program_installed("/usr/lib/systemd/systemd")),
+    wanted(Purpose::FullForm, "dpkg-shlibdeps", "dpkg-dev", || is_program_installed("dpkg-shlibdeps")),
     wanted(Purpose::Release, "mmdebstrap", "mmdebstrap", || is_program_installed("mmdebstrap")),
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || is_program_installed("rabbitmq-server")),
     required(Purpose::Etcd, "etcd", "etcd-server", || is_program_installed("etcd")),
@@ -342,6 +345,11 @@ mod tests {
     fn fault_tests_and_rabbitmq_benchmark_do_not_install_each_others_packages() {
         assert!(Purpose::Faults.includes(Purpose::Build) && !Purpose::Faults.includes(Purpose::RabbitMq));
         assert!(Purpose::RabbitMq.includes(Purpose::Build) && !Purpose::RabbitMq.includes(Purpose::Faults));
+    }
+
+    #[test]
+    fn full_form_installs_the_packages_of_the_gate_but_not_the_other_way_round() {
+        assert!(Purpose::FullForm.includes(Purpose::Faults) && !Purpose::Faults.includes(Purpose::FullForm));
     }
 
     #[test]

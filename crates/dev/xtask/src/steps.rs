@@ -2,7 +2,7 @@
 
 mod durations;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
@@ -40,8 +40,8 @@ pub struct Steps {
     skips: Skips,
     tally: Tally,
     failures: Vec<String>,
-    /// Names of the tests that this run left to the full form.
-    full_form_only: BTreeSet<String>,
+    /// Names of the tests and suites that this run left to the full form, with their numbers of tests.
+    full_form_only: BTreeMap<String, usize>,
     durations: Durations,
 }
 
@@ -56,7 +56,7 @@ impl Steps {
             skips,
             tally: Tally::default(),
             failures: Vec::new(),
-            full_form_only: BTreeSet::new(),
+            full_form_only: BTreeMap::new(),
             durations,
         }
     }
@@ -87,7 +87,7 @@ impl Steps {
         let mut tally = Tally::default();
         let end = bounded::run(command, self.time_left(), |line| {
             println!("{}{line}", self.prefix);
-            self.full_form_only.extend(Tally::full_form_test(line).map(str::to_owned));
+            self.full_form_only.extend(Tally::full_form_test(line).map(|test| (test.to_owned(), 1)));
             tally += Tally::from_result_line(line).or_else(|| Tally::from_summary_line(line)).unwrap_or_default();
         })?;
         self.record_process(name, tally, end);
@@ -95,7 +95,11 @@ impl Steps {
     }
 
     pub fn leave_to_full_form(&mut self, test: &str) {
-        self.full_form_only.insert(test.to_owned());
+        self.leave_tests_to_full_form(test, 1);
+    }
+
+    pub fn leave_tests_to_full_form(&mut self, name: &str, count: usize) {
+        self.full_form_only.insert(name.to_owned(), count);
     }
 
     pub fn announce(&self, name: &str) {
@@ -142,8 +146,11 @@ impl Steps {
     pub fn finish(self) -> ExitCode {
         println!("{}", self.durations);
         if !self.full_form_only.is_empty() {
-            println!("{} more run only in the full form (CONCLAVE_FULL=1):", self.full_form_only.len());
-            self.full_form_only.iter().for_each(|test| println!("  {test}"));
+            println!(
+                "{} more run only in the full form (CONCLAVE_FULL=1):",
+                self.full_form_only.values().sum::<usize>()
+            );
+            self.full_form_only.iter().for_each(|(name, count)| println!("{count:6} {name}"));
         }
         self.failures.iter().for_each(|failure| println!("failed: {failure}"));
         println!("{}", self.tally);
@@ -182,7 +189,7 @@ mod tests {
         run.leave_to_full_form("a");
         run.leave_to_full_form("c");
         run.add_results_of(other);
-        assert_eq!(Vec::from_iter(run.full_form_only), ["a", "b", "c"]);
+        assert_eq!(Vec::from_iter(run.full_form_only.into_keys()), ["a", "b", "c"]);
         assert_eq!(run.tally, Tally::default());
     }
 

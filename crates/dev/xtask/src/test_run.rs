@@ -1,6 +1,6 @@
-//! `cargo xtask test`: runs every check and every test, or a selection of the tests, and counts them.
+//! `cargo xtask test`: runs the gate, the full form or a selection of the tests, and counts them.
 //!
-//! The suites wait more than they compute, so the full run starts them as early as it can. The simulation and the
+//! The suites wait more than they compute, so a whole run starts them as early as it can. The simulation and the
 //! remaining builds use the CPU time that they leave, and the tests that need those builds come last. cargo-nextest
 //! runs the Rust tests, as `.config/nextest.toml` schedules them.
 
@@ -30,6 +30,8 @@ const FEW_CASES: (&str, &str) = ("PROPTEST_CASES", "32");
 const PROGRAMS: [&str; 2] = ["--bin=conclave", "--bin=conclave-tables"];
 const SIMULATORS: [&str; 2] = ["--bin=conclave-sweep", "--bin=conclave-simulation"];
 const ONLY_SUITES: [&str; 1] = ["--test=suites"];
+/// Filter for the first part of a whole run; all other tests form the second. The suite `upgrade` waits for a build.
+const FIRST_PART: &str = "binary(suites) & not test(/^upgrade::/)";
 
 pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
     checks::of_sources(&build.cargo, steps)?;
@@ -39,7 +41,7 @@ pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
     let (artifacts, variables) = thread::scope(|scope| -> Result<_> {
         let building = scope.spawn(|| build.build_for_tests(&[&PROGRAMS[..], &SIMULATORS, &ONLY_SUITES].concat()));
         checks::of_scripts(&build.cargo, steps)?;
-        let variables = steps.timed("installing what the suites need", || needs::install_all(&build.cargo));
+        let variables = steps.timed("installing what the suites need", || needs::install_in_advance(&build.cargo));
         Ok((steps.timed("building the programs and the suites", || join(building))?, variables))
     })?;
     if steps.have_failed() {
@@ -48,34 +50,35 @@ pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
 
     let conclave = artifacts.binary("conclave")?;
     let sweep = artifacts.binary("conclave-sweep")?;
-    let tests = |targets: &[&str]| -> Result<Command> {
-        let mut command = build.nextest(&small_form::packages(), targets)?;
-        command.env("CONCLAVE_BIN", &conclave);
+    let tests = |targets: &[&str], filter: &str| -> Result<Command> {
+        let mut command = build.nextest("run", &small_form::packages(), targets)?;
+        command.args(["--filterset", filter]).env("CONCLAVE_BIN", &conclave);
         Ok(command)
     };
+    let profile = small_or_full(small_form::PROFILE, "default");
     let idle_steps = steps.parallel("in idle time: ");
     let idle_steps = thread::scope(|scope| {
         let (building, built) = mpsc::sync_channel(0);
         let idle = scope.spawn(|| work_in_idle_time(build, &sweep, building, idle_steps));
-        nextest(build, steps, "suites", tests(&ONLY_SUITES)?)?;
+        nextest(build, steps, profile, "suites", tests(&ONLY_SUITES, FIRST_PART)?)?;
         let mut kit = released_kit(build.cargo.root(), &conclave);
         kit.envs(variables);
         steps.counted("acceptance kit released", kit)?;
         steps.timed("waiting for the builds in idle time", || built.recv().ok());
-        nextest(build, steps, "crates-and-upgrade", tests(&ALL_TESTS)?)?;
+        nextest(build, steps, profile, "others", tests(&ALL_TESTS, &format!("not ({FIRST_PART})"))?)?;
         steps.timed("waiting for the simulation", || join(idle))
     })?;
     steps.add_results_of(idle_steps);
     if small_or_full(false, true) {
         return checks::of_other_builds(build, steps);
     }
-    small_form::report_unbuilt(build.cargo.root(), steps)
+    small_form::report_left_out(build.cargo.root(), build.nextest("list", &small_form::packages(), &ALL_TESTS)?, steps)
 }
 
-/// Builds the packages that `arguments` name, and runs cargo-nextest.
+/// Builds the packages that `arguments` name, and runs cargo-nextest. The gate's filter does not apply.
 pub fn selection(build: &QuickBuild, steps: &mut Steps, arguments: &[String]) -> Result<()> {
     let Selection { packages, nextest_arguments } = Selection::parse(arguments)?;
-    let mut command = build.nextest(&packages, &ALL_TESTS)?;
+    let mut command = build.nextest("run", &packages, &ALL_TESTS)?;
     command.args(nextest_arguments);
     steps.timed("building", || {
         if packages.include(SUITES) {
@@ -83,7 +86,7 @@ pub fn selection(build: &QuickBuild, steps: &mut Steps, arguments: &[String]) ->
         }
         build.cargo.artifacts(build.test_command(&packages, &ALL_TESTS), "the selection")
     })?;
-    nextest(build, steps, "default", command)
+    nextest(build, steps, "default", "selection", command)
 }
 
 /// Drops `building` when the builds have ended.
@@ -106,9 +109,9 @@ fn join<T>(thread: thread::ScopedJoinHandle<'_, T>) -> T {
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// Runs `command` on the tests that `profile` of `.config/nextest.toml` selects.
-fn nextest(build: &QuickBuild, steps: &mut Steps, profile: &str, mut command: Command) -> Result<()> {
-    let (step, report_name) = (format!("tests ({profile})"), format!("target/nextest/{profile}/junit.xml"));
+/// Runs `command` with `profile` of `.config/nextest.toml`, and keeps a copy of its report under the name `part`.
+fn nextest(build: &QuickBuild, steps: &mut Steps, profile: &str, part: &str, mut command: Command) -> Result<()> {
+    let (step, report_name) = (format!("tests ({part})"), format!("target/nextest/{profile}/junit.xml"));
     steps.announce(&step);
     let path = build.cargo.root().join(&report_name);
     if path.exists() {
@@ -118,6 +121,9 @@ fn nextest(build: &QuickBuild, steps: &mut Steps, profile: &str, mut command: Co
     let end = bounded::run(command, steps.time_left(), |line| println!("{line}"))?;
     let report = fs::read_to_string(&path).unwrap_or_default();
     ensure!(!report.is_empty() || !end.is_success(), "cargo-nextest did not write {report_name}");
+    if !report.is_empty() {
+        fs::write(path.with_file_name(format!("{part}.xml")), &report)?;
+    }
     report.lines().filter(|line| Tally::reports_skipped_test(line)).for_each(|line| println!("{line}"));
     let text = report.replace("&apos;", "'");
     text.lines().filter_map(Tally::full_form_test).for_each(|test| steps.leave_to_full_form(test));

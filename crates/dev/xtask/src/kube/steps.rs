@@ -1,6 +1,6 @@
 //! The steps of `cargo xtask kube`. Each step expects the state that the previous step leaves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -251,9 +251,13 @@ fn check_recovery_from_node_loss(trial: &Trial) -> Result<()> {
         ensure!(!trial.list(HOST_PODS, "{.spec.nodeName}")?.contains(&node), "a host is still on {node}");
         Ok(())
     })?;
-    health::wait_until_fully_replicated(trial.cluster, 3)?;
+    // Both other nodes have a host, so the third waits for its node.
     trial.cluster.start_nodes()?;
-    trial.run_documented_code_block("node-returns")
+    trial.run_documented_code_block("node-returns")?;
+    health::wait_until_fully_replicated(trial.cluster, 3)?;
+    let nodes = BTreeSet::from_iter(trial.list(HOST_PODS, "{.spec.nodeName}")?);
+    ensure!(nodes.len() == 3, "the hosts share the nodes {nodes:?}");
+    Ok(())
 }
 
 fn check_recovery_from_lost_volume(trial: &Trial) -> Result<()> {

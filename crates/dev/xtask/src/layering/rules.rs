@@ -77,7 +77,7 @@ pub const EDGES: [(&str, &[&str]); 54] = [
     ("conclave-document", &["conclave-types"]),
     ("conclave-placement", &["conclave-types"]),
     ("conclave-storage", &["conclave-types"]),
-    ("conclave-storage-rocksdb", &["conclave-storage", "conclave-types", "conclave-faults"]),
+    ("conclave-storage-rocksdb", &["conclave-storage", "conclave-types"]),
     ("conclave-proto", &["conclave-types"]),
     ("conclave-calls", &["conclave-proto", "conclave-types"]),
     ("conclave-room-wire", &["conclave-types", "conclave-room", "conclave-proto"]),
@@ -171,7 +171,7 @@ pub const EDGES: [(&str, &[&str]); 54] = [
         &["conclave-auth", "conclave-client", "conclave-edge", "conclave-proto", "conclave-types", "conclave-worker"],
     ),
     ("conclave-tables", &["conclave-auth", "conclave-proto", "conclave-types"]),
-    ("conclave-mesh-cli", &["conclave-outgoing"]),
+    ("conclave-mesh-cli", &["conclave-outgoing", "conclave-types"]),
     (
         "conclave-cluster",
         &[
@@ -386,7 +386,7 @@ pub const UNSHIPPED: [&str; 8] = [
 
 /// Third-party libraries, each paired with the workspace crates that may depend on it directly. Upgrading a library
 /// therefore affects only the listed crates.
-pub const OWNED: [(&str, &[&str]); 39] = [
+pub const OWNED: [(&str, &[&str]); 41] = [
     ("rocksdb", &["conclave-storage-rocksdb"]),
     ("openraft", &["conclave-raft"]),
     ("openraft-macros", &["conclave-raft"]),
@@ -424,8 +424,10 @@ pub const OWNED: [(&str, &[&str]); 39] = [
     ("cel", &["conclave-parc"]),
     ("arrow-array", &["conclave-tables"]),
     ("datafusion", &["conclave-tables"]),
+    ("landlock", &["conclave-tables"]),
     ("parquet", &["conclave-tables"]),
     ("rusqlite", &["conclave-tables"]),
+    ("seccompiler", &["conclave-tables"]),
     ("usearch", &["conclave-tables"]),
     ("opentelemetry", &["conclave-telemetry"]),
     ("opentelemetry-otlp", &["conclave-telemetry"]),

@@ -165,6 +165,14 @@ pub const STEPS: &[Step] = &[
     suites("kit-meshagent", "runs MeshAgent's SDKs", "^meshagent::kit::"),
     suites("kit-meshagent-cli", "runs MeshAgent's command line", "^meshagent::command_line::"),
     Step {
+        name: "full-form",
+        summary: "runs all checks and tests in their full form, on the quick build",
+        after: &[],
+        inputs: &[".", ":!tests/reports"],
+        work: Work::Script("crates/dev/xtask/scripts/release/full-form.sh", &[]),
+        is_optional: false,
+    },
+    Step {
         name: "try-install",
         summary: "only if named: installs from a clone with `cargo xtask install`, and tries the console and SQL",
         after: &[],

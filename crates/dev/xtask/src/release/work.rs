@@ -55,7 +55,7 @@ fn provide(tool: &Tool, root: &Path, script: &mut Command) -> Result<()> {
 /// Compiles only the suites, and lets them start the programs in the folder `programs`.
 fn run_suites(tests: &str, programs: &Path) -> Result<()> {
     let build = crate::prepared_quick_build(Purpose::Build)?;
-    let mut nextest = build.nextest(&Packages::one(SUITES), &["--test=suites"])?;
+    let mut nextest = build.nextest("run", &Packages::one(SUITES), &["--test=suites"])?;
     nextest.arg(format!("--filterset=test(/{tests}/)")).env("NEXTEST_PROFILE", "default");
     nextest.env("CONCLAVE_BIN", programs.join("conclave")).env(engine::VARIABLE, programs.join(engine::BINARY));
     let result = execute(&nextest);
