@@ -417,7 +417,7 @@ spec:
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
             - name: CONCLAVE_GATEWAY_ROUTE_DOMAINS
-              value: "*.apps.example.net,!rooms.example.org"
+              value: "*.apps.example.net"
             - name: CONCLAVE_GATEWAY_MAIL_DOMAINS
               value: "mail.example.org,studio.example.org=studio"
             - name: CONCLAVE_GATEWAY_SMTP_LISTEN

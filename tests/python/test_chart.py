@@ -1,4 +1,4 @@
-"""Renders the chart with Helm, and checks what its pods get for object stores and for IPv6."""
+"""Renders the chart with Helm, and checks what its pods get for object stores, for IPv6 and for routes."""
 
 import ipaddress
 import json
@@ -173,3 +173,29 @@ def test_containers_reach_ipv6_addresses_only_outside_the_private_ranges_and_onl
             inside = [ip for ip in public + private if ipaddress.ip_address(ip) in whole]
             reached += [ip for ip in inside if not any(ipaddress.ip_address(ip) in hole for hole in holes)]
         assert reached == expected
+
+
+@pytest.mark.parametrize(
+    ("values", "excluded"),
+    [
+        ({}, []),
+        ({"ingress": {"host": "a.example.org", "extraHosts": ["b.example.org", "a.example.org"]}}, ["a", "b"]),
+        ({"httpRoute": {"hostnames": ["A.example.org", "*.example.org", "a.b.example.org", "example.net"]}}, ["a"]),
+        ({"httpRoute": {"hostnames": ["shop.example.org", "own.example.org"]}}, []),
+        ({"routes": {"loginUrl": "https://a.example.org:8443/login"}}, ["a"]),
+        ({"routes": {"loginUrl": "http://[::1]:7080"}}, []),
+        ({"tls": {"clients": {"source": "generated", "address": "https://a.example.org", "dnsNames": ["b.example.org"]}}}, ["a", "b"]),
+        ({"config": {"containers": {"gateway_url": "http://a.example.org"}}}, ["a"]),
+    ],
+)
+def test_wildcard_of_routes_leaves_out_every_name_of_the_gateways(render, values, excluded):
+    domains = ["*.example.org", "Shop.example.org=shop", "!own.example.org"]
+    manifests = render(**values | {"routes": {"domains": domains, **values.get("routes", {})}})
+    expected = domains + [f"!{label}.example.org" for label in excluded]
+    assert on_eks(manifests, "gateway")["CONCLAVE_GATEWAY_ROUTE_DOMAINS"].split(",") == expected
+
+
+def test_own_name_of_the_gateways_is_refused_as_a_route(render, capfd):
+    with pytest.raises(subprocess.CalledProcessError):
+        render(routes={"domains": ["a.example.org=shop"], "loginUrl": "https://a.example.org"})
+    assert "routes.domains has a.example.org" in capfd.readouterr().err

@@ -148,11 +148,9 @@ spec:
             - name: CONCLAVE_GATEWAY_PROBE_LISTEN
               value: "{{ $everywhere }}:7081"
             {{- end }}
-            {{- with .Values.routes.domains }}
-            {{- $own := $.Values.ingress.host | default "" }}
-            {{- $excluded := contains "." $own | ternary (list (print "!" $own)) list }}
+            {{- if .Values.routes.domains }}
             - name: CONCLAVE_GATEWAY_ROUTE_DOMAINS
-              value: {{ concat . $excluded | uniq | join "," | quote }}
+              value: {{ include "conclave.routeDomains" . | quote }}
             {{- end }}
             {{- with .Values.routes.loginUrl }}
             - name: CONCLAVE_GATEWAY_ROUTE_LOGIN_URL
