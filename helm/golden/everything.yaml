@@ -106,6 +106,13 @@ spec:
             matchLabels:
               kubernetes.io/metadata.name: kube-system
     - ports:
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
+      to:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: kube-system
+    - ports:
         - port: 7100
         - port: 7080
       to:

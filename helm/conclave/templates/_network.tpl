@@ -10,6 +10,27 @@
 {{- with $fields }}{{ toYaml . }}{{ end -}}
 {{- end -}}
 
+{{/* Returns the egress rules for DNS. A policy sees the port of the server's pod, which is 5353 on OpenShift. */}}
+{{- define "conclave.dnsEgress" -}}
+{{- $servers := .Values.networkPolicy.egress.dnsTo -}}
+- ports:
+    - {port: 53, protocol: UDP}
+    - {port: 53, protocol: TCP}
+  {{- with $servers }}
+  to:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+- ports:
+    - {port: 5353, protocol: UDP}
+    - {port: 5353, protocol: TCP}
+  to:
+    {{- with $servers }}
+    {{- toYaml . | nindent 4 }}
+    {{- else }}
+    - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: openshift-dns}}
+    {{- end }}
+{{- end -}}
+
 {{/* Returns the egress rule for the IPv6 internet without the given ranges. */}}
 {{- define "conclave.ipv6Internet" -}}
 {{- /* Teredo and 6to4 can lead to private IPv4 addresses. */ -}}

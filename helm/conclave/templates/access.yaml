@@ -94,13 +94,7 @@ spec:
       - {key: app.kubernetes.io/component, operator: In, values: [host, gateway, worker, tables]}
   policyTypes: [Egress]
   egress:
-    - ports:
-        - {port: 53, protocol: UDP}
-        - {port: 53, protocol: TCP}
-      {{- with .Values.networkPolicy.egress.dnsTo }}
-      to:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- include "conclave.dnsEgress" . | nindent 4 }}
     {{- /* Port 7080 is for client commands in a pod, such as those of the installation notes. */}}
     - ports:
         - port: 7100

@@ -79,13 +79,7 @@ spec:
           podSelector:
             {{- toYaml $backends | nindent 12 }}
   egress:
-    - ports:
-        - {port: 53, protocol: UDP}
-        - {port: 53, protocol: TCP}
-      {{- with .Values.networkPolicy.egress.dnsTo }}
-      to:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- include "conclave.dnsEgress" . | nindent 4 }}
     - ports:
         - port: 7080
         - port: 2525

@@ -26,7 +26,10 @@ fn only_gateways_and_workers_get_rights_and_only_over_tenants_pods() -> Result<(
 
     let policy = &named(&manifests, "NetworkPolicy", "conclave-containers")?["spec"];
     ensure!(policy["podSelector"] == json!({}) && policy["policyTypes"] == json!(["Ingress", "Egress"]), "{policy}");
-    for peer in elements(&policy["egress"]).flat_map(|rule| elements(&rule["to"])) {
+    let openshift_dns = &policy["egress"][1];
+    ensure!(openshift_dns["ports"][0]["port"] == 5353 && openshift_dns["to"].to_string().contains("openshift-dns"));
+    for peer in elements(&policy["egress"]).filter(|rule| *rule != openshift_dns).flat_map(|rule| elements(&rule["to"]))
+    {
         let is_gateway = peer["podSelector"]["matchLabels"]["app.kubernetes.io/component"] == "gateway";
         ensure!(is_gateway || elements(&peer["ipBlock"]["except"]).any(|range| range == "10.0.0.0/8"), "{peer}");
     }

@@ -71,8 +71,10 @@ fn egress_policy_applies_to_hosts_and_gateways_but_not_to_helm_hook_pods() -> Re
     let manifests = kit.read(&golden("everything"))?;
     let policy = &named(&manifests, "NetworkPolicy", "conclave-rooms-egress")?["spec"];
     let dns = json!([{ "port": 53, "protocol": "UDP" }, { "port": 53, "protocol": "TCP" }]);
+    let openshift_dns = json!([{ "port": 5353, "protocol": "UDP" }, { "port": 5353, "protocol": "TCP" }]);
     let expected = json!([
         { "ports": dns, "to": [namespace("kube-system")] },
+        { "ports": openshift_dns, "to": [namespace("kube-system")] },
         { "ports": [{ "port": 7100 }, { "port": 7080 }], "to": [helm_release_pod_selector("rooms")] },
         { "ports": [{ "port": 443 }], "to": [{ "ipBlock": { "cidr": "192.0.2.0/24" } }] },
     ]);
@@ -89,6 +91,7 @@ fn egress_policy_applies_to_hosts_and_gateways_but_not_to_helm_hook_pods() -> Re
 
     let manifests = kit.manifests(&["--set", "networkPolicy.egress.enabled=true"])?;
     let rules = &named(&manifests, "NetworkPolicy", "conclave-egress")?["spec"]["egress"];
-    ensure!(rules[0] == json!({ "ports": dns }) && elements(rules).count() == 2, "{rules}");
+    ensure!(rules[0] == json!({ "ports": dns }) && elements(rules).count() == 3, "{rules}");
+    ensure!(rules[1] == json!({ "ports": openshift_dns, "to": [namespace("openshift-dns")] }), "{rules}");
     Ok(())
 }
