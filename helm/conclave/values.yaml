@@ -44,11 +44,12 @@ clusterToken:
 #   none         plain text
 #   certManager  the chart requests the certificates from cert-manager
 #   secrets      existing Secrets hold them, under the keys tls.crt, tls.key and ca.crt
-#   generated    the chart generates a CA and certificates, for a trial; not for tools that only render the manifests
+#   generated    the chart generates a CA and certificates, which upgrades renew; not for tools that only render the manifests
 tls:
   # Mutual TLS on the hosts' port, which hosts, gateways and operator commands connect to.
   nodes:
-    source: none
+    # With auto, a new installation gets generated certificates, and an upgrade keeps the source that it finds.
+    source: auto
     # accept: hosts serve TLS and plain text, and nodes connect in plain text.
     # prefer: hosts serve both, and nodes connect with TLS.
     # require: TLS only. A running cluster must go through accept and prefer first.
@@ -154,7 +155,7 @@ backup:
   maxAgeHours: 26
   # Lets a restore go on without the rooms and files that its backup has lost.
   acceptLosses: false
-  # Id of the backup with which a new installation starts, or `latest`. Clear it afterwards.
+  # Id of the backup with which a new installation starts, or `latest`. The first upgrade after the restore ends it.
   restore: ""
   resources:
     requests:
@@ -166,6 +167,7 @@ backup:
 # Domains that lead to rooms; see docs/services.md.
 routes:
   # Host names or wildcards that routes may have, each as NAME or NAME=PROJECT; !NAME stays the gateway's own.
+  # A wildcard leaves out the names in ingress, httpRoute, tls.clients and loginUrl. List in full those that are routes.
   domains: []
   # The gateways' own URL for browsers. With it, visitors of private routes can sign in at identity providers.
   loginUrl: ""
@@ -216,15 +218,14 @@ hosts:
   # Pod label that names the pod's zone; empty for none. Kubernetes 1.35 and later copy the default label from the node
   # to the pod. A host whose pod lacks the label has no zone. The replicas of a shard are spread over zones.
   zoneLabel: topology.kubernetes.io/zone
-  # Scheduler action when hosts cannot be spread evenly over nodes or zones. With fewer nodes than hosts, some hosts
-  # share a node.
+  # Scheduler action when hosts cannot be spread evenly over nodes or zones.
   spread:
     nodes: DoNotSchedule
     zones: ScheduleAnyway
-    # With Honor, the host of a drained node moves to another node, even one that already runs a host, and stays there.
-    # With Ignore, the host waits until its node is back or deleted; every node that nodeSelector allows must then be
-    # able to run a host.
-    nodeTaintsPolicy: Honor
+    # With Ignore, the host of a drained or lost node waits for a node without a host. Hosts share a node only if every
+    # node that nodeSelector allows has one, even a tainted node. With Honor, the host moves to any node, and stays there.
+    # With auto, a new installation gets Ignore, and an upgrade keeps the policy that it finds.
+    nodeTaintsPolicy: auto
   # Hosts with a lower ordinal keep the old version during an upgrade; 0 upgrades all.
   upgradeFrom: 0
   # Time a host must be ready, with all its replicas caught up, before an upgrade stops the next host. Other hosts find
@@ -425,7 +426,8 @@ networkPolicy:
   # Allows hosts and gateways to connect only to DNS, to each other, and to the destinations in `extraRules`.
   egress:
     enabled: false
-    # NetworkPolicy peers that serve DNS. If the list is empty, port 53 of every address is allowed.
+    # NetworkPolicy peers that serve DNS. If the list is empty, port 53 of every address is allowed, and port 5353 of
+    # OpenShift's DNS pods.
     dnsTo: []
     # NetworkPolicy egress rules, such as for an OpenID Connect provider or an OTLP collector.
     extraRules: []

@@ -68,6 +68,202 @@ spec:
       app.kubernetes.io/instance: conclave
       app.kubernetes.io/component: host
 ---
+# Source: conclave/templates/certificates.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: conclave-node-ca
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+type: kubernetes.io/tls
+data:
+  tls.crt: cmFuZG9t
+  tls.key: cmFuZG9t
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: conclave-gateway-node-generated-tls
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: gateway
+  annotations:
+    conclave/dns-names: ""
+type: kubernetes.io/tls
+data:
+  ca.crt: cmFuZG9t
+  tls.crt: cmFuZG9t
+  tls.key: cmFuZG9t
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: conclave-host-0-generated-tls
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+  annotations:
+    conclave/dns-names: conclave-host-0.conclave-hosts
+type: kubernetes.io/tls
+data:
+  ca.crt: cmFuZG9t
+  tls.crt: cmFuZG9t
+  tls.key: cmFuZG9t
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: conclave-host-1-generated-tls
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+  annotations:
+    conclave/dns-names: conclave-host-1.conclave-hosts
+type: kubernetes.io/tls
+data:
+  ca.crt: cmFuZG9t
+  tls.crt: cmFuZG9t
+  tls.key: cmFuZG9t
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: conclave-host-2-generated-tls
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+  annotations:
+    conclave/dns-names: conclave-host-2.conclave-hosts
+type: kubernetes.io/tls
+data:
+  ca.crt: cmFuZG9t
+  tls.crt: cmFuZG9t
+  tls.key: cmFuZG9t
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: conclave-host-3-generated-tls
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+  annotations:
+    conclave/dns-names: conclave-host-3.conclave-hosts
+type: kubernetes.io/tls
+data:
+  ca.crt: cmFuZG9t
+  tls.crt: cmFuZG9t
+  tls.key: cmFuZG9t
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: conclave-host-4-generated-tls
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+  annotations:
+    conclave/dns-names: conclave-host-4.conclave-hosts
+type: kubernetes.io/tls
+data:
+  ca.crt: cmFuZG9t
+  tls.crt: cmFuZG9t
+  tls.key: cmFuZG9t
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: conclave-host-5-generated-tls
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+  annotations:
+    conclave/dns-names: conclave-host-5.conclave-hosts
+type: kubernetes.io/tls
+data:
+  ca.crt: cmFuZG9t
+  tls.crt: cmFuZG9t
+  tls.key: cmFuZG9t
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: conclave-host-6-generated-tls
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+  annotations:
+    conclave/dns-names: conclave-host-6.conclave-hosts
+type: kubernetes.io/tls
+data:
+  ca.crt: cmFuZG9t
+  tls.crt: cmFuZG9t
+  tls.key: cmFuZG9t
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: conclave-host-7-generated-tls
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+  annotations:
+    conclave/dns-names: conclave-host-7.conclave-hosts
+type: kubernetes.io/tls
+data:
+  ca.crt: cmFuZG9t
+  tls.crt: cmFuZG9t
+  tls.key: cmFuZG9t
+---
 # Source: conclave/templates/token.yaml
 apiVersion: v1
 kind: Secret
@@ -84,7 +280,7 @@ metadata:
 type: Opaque
 immutable: true
 data:
-  token: YS10b2tlbi1mb3ItdGVzdHMtb25seQ==
+  token: cmFuZG9t
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: v1
@@ -103,6 +299,8 @@ metadata:
 data:
   founders: "3"
   count: "3"
+  nodeTlsSource: generated
+  nodeTaintsPolicy: Ignore
 ---
 # Source: conclave/templates/gateways.yaml
 apiVersion: v1
@@ -229,6 +427,14 @@ spec:
               value: "[::]:7080"
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
           ports:
             - name: clients
               containerPort: 7080
@@ -269,6 +475,9 @@ spec:
             - name: token
               mountPath: /etc/conclave
               readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
       volumes:
         - name: token
           secret:
@@ -277,6 +486,14 @@ spec:
             items:
               - key: token
                 path: token
+        - name: tls-nodes
+          secret:
+            secretName: conclave-gateway-node-generated-tls
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
 ---
 # Source: conclave/templates/tables.yaml
 apiVersion: apps/v1
@@ -350,6 +567,14 @@ spec:
               value: "[::]:7082"
             - name: CONCLAVE_TABLES_CACHE
               value: /var/cache/conclave
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
           ports:
             - name: worker-probes
               containerPort: 7082
@@ -378,6 +603,9 @@ spec:
               readOnly: true
             - name: cache
               mountPath: /var/cache/conclave
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
       volumes:
         - name: token
           secret:
@@ -388,6 +616,14 @@ spec:
                 path: token
         - name: cache
           emptyDir: {}
+        - name: tls-nodes
+          secret:
+            secretName: conclave-gateway-node-generated-tls
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
 ---
 # Source: conclave/templates/workers.yaml
 apiVersion: apps/v1
@@ -457,6 +693,14 @@ spec:
               value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
             - name: CONCLAVE_WORKER_PROBE_LISTEN
               value: "[::]:7082"
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
           ports:
             - name: worker-probes
               containerPort: 7082
@@ -483,6 +727,9 @@ spec:
             - name: token
               mountPath: /etc/conclave
               readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
       volumes:
         - name: token
           secret:
@@ -491,6 +738,14 @@ spec:
             items:
               - key: token
                 path: token
+        - name: tls-nodes
+          secret:
+            secretName: conclave-gateway-node-generated-tls
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
 ---
 # Source: conclave/templates/hosts.yaml
 apiVersion: apps/v1
@@ -504,6 +759,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
+  annotations:
+    conclave/node-tls-source: generated
 spec:
   serviceName: conclave-hosts
   replicas: 3
@@ -528,6 +785,8 @@ spec:
         app.kubernetes.io/name: conclave
         app.kubernetes.io/instance: conclave
         app.kubernetes.io/component: host
+      annotations:
+        kubectl.kubernetes.io/default-container: host
     spec:
       serviceAccountName: default
       automountServiceAccountToken: false
@@ -545,8 +804,8 @@ spec:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: DoNotSchedule
-          # With Honor, a node that is drained or lost does not count, so its host may go to a node that has one already.
-          nodeTaintsPolicy: Honor
+          # With Ignore, a node that is drained or lost still counts, so its host does not go to a node that has one.
+          nodeTaintsPolicy: Ignore
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: conclave
@@ -555,12 +814,65 @@ spec:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
-          nodeTaintsPolicy: Honor
+          nodeTaintsPolicy: Ignore
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: conclave
               app.kubernetes.io/instance: conclave
               app.kubernetes.io/component: host
+      initContainers:
+        - name: copy-certificate
+          image: "conclave:0.5.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          restartPolicy: Always
+          command: [sh, -euc]
+          args:
+            - |
+              trap 'exit 0' TERM
+              umask 077
+              while true; do
+                for file in ca.crt tls.crt tls.key; do
+                  if ! cmp -s "$FROM/$file" "$TO/$file"; then
+                    cat "$FROM/$file" > "$TO/partial"
+                    mv "$TO/partial" "$TO/$file"
+                  fi
+                done
+                sleep 2 &
+                wait $!
+              done
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: FROM
+              value: /etc/conclave-tls/all-hosts/$(POD_NAME)
+            - name: TO
+              value: /etc/conclave-tls/nodes
+          # The host starts after this probe has passed. The key is the last file to be copied.
+          startupProbe:
+            exec:
+              command: [test, -e, /etc/conclave-tls/nodes/tls.key]
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 60
+          resources:
+            requests:
+              cpu: 10m
+              memory: 16Mi
+            limits:
+              memory: 64Mi
+          volumeMounts:
+            - name: tls-all-hosts
+              mountPath: /etc/conclave-tls/all-hosts
+              readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
       containers:
         - name: host
           image: "conclave:0.5.0"
@@ -584,8 +896,19 @@ spec:
               value: $(POD_NAME).conclave-hosts:7100
             - name: CONCLAVE_HOST_LISTEN
               value: "[::]:7100"
-            - name: CONCLAVE_HOST_INSECURE
-              value: "true"
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
+            - name: CONCLAVE_HOST_PROBE_LISTEN
+              value: "[::]:7101"
+            # For operator commands in this container: the certificate is not valid for their default, 127.0.0.1.
+            - name: CONCLAVE_GATEWAY_HOSTS
+              value: $(POD_NAME).conclave-hosts:7100
             - name: CONCLAVE_HOST_DATA
               value: /data
             - name: CONCLAVE_HOST_ZONE
@@ -595,26 +918,28 @@ spec:
           ports:
             - name: nodes
               containerPort: 7100
+            - name: host-probes
+              containerPort: 7101
           # Startup and liveness ask for no majority: a host that waits for others must not be killed for it. Readiness tells
           # the disruption budget and upgrades whether another host may stop: only once this one has caught up.
           startupProbe:
             httpGet:
               path: /metrics
-              port: nodes
+              port: host-probes
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 120
           readinessProbe:
             httpGet:
               path: /ready
-              port: nodes
+              port: host-probes
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3
           livenessProbe:
             httpGet:
               path: /metrics
-              port: nodes
+              port: host-probes
             periodSeconds: 20
             timeoutSeconds: 15
             failureThreshold: 6
@@ -630,6 +955,9 @@ spec:
             - name: token
               mountPath: /etc/conclave
               readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
       volumes:
         - name: token
           secret:
@@ -638,6 +966,62 @@ spec:
             items:
               - key: token
                 path: token
+        - name: tls-nodes
+          emptyDir:
+            medium: Memory
+            sizeLimit: 4Mi
+        - name: tls-all-hosts
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: conclave-host-0-generated-tls
+                  items:
+                    - {key: tls.crt, path: conclave-host-0/tls.crt}
+                    - {key: tls.key, path: conclave-host-0/tls.key}
+                    - {key: ca.crt, path: conclave-host-0/ca.crt}
+              - secret:
+                  name: conclave-host-1-generated-tls
+                  items:
+                    - {key: tls.crt, path: conclave-host-1/tls.crt}
+                    - {key: tls.key, path: conclave-host-1/tls.key}
+                    - {key: ca.crt, path: conclave-host-1/ca.crt}
+              - secret:
+                  name: conclave-host-2-generated-tls
+                  items:
+                    - {key: tls.crt, path: conclave-host-2/tls.crt}
+                    - {key: tls.key, path: conclave-host-2/tls.key}
+                    - {key: ca.crt, path: conclave-host-2/ca.crt}
+              - secret:
+                  name: conclave-host-3-generated-tls
+                  items:
+                    - {key: tls.crt, path: conclave-host-3/tls.crt}
+                    - {key: tls.key, path: conclave-host-3/tls.key}
+                    - {key: ca.crt, path: conclave-host-3/ca.crt}
+              - secret:
+                  name: conclave-host-4-generated-tls
+                  items:
+                    - {key: tls.crt, path: conclave-host-4/tls.crt}
+                    - {key: tls.key, path: conclave-host-4/tls.key}
+                    - {key: ca.crt, path: conclave-host-4/ca.crt}
+              - secret:
+                  name: conclave-host-5-generated-tls
+                  items:
+                    - {key: tls.crt, path: conclave-host-5/tls.crt}
+                    - {key: tls.key, path: conclave-host-5/tls.key}
+                    - {key: ca.crt, path: conclave-host-5/ca.crt}
+              - secret:
+                  name: conclave-host-6-generated-tls
+                  items:
+                    - {key: tls.crt, path: conclave-host-6/tls.crt}
+                    - {key: tls.key, path: conclave-host-6/tls.key}
+                    - {key: ca.crt, path: conclave-host-6/ca.crt}
+              - secret:
+                  name: conclave-host-7-generated-tls
+                  items:
+                    - {key: tls.crt, path: conclave-host-7/tls.crt}
+                    - {key: tls.key, path: conclave-host-7/tls.key}
+                    - {key: ca.crt, path: conclave-host-7/ca.crt}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -701,6 +1085,14 @@ spec:
           value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
         - name: CONCLAVE_CLUSTER_TOKEN_FILE
           value: /etc/conclave/token
+        - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+          value: /etc/conclave-tls/nodes/tls.crt
+        - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+          value: /etc/conclave-tls/nodes/tls.key
+        - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+          value: /etc/conclave-tls/nodes/ca.crt
+        - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+          value: require
       resources:
         requests:
           cpu: 50m
@@ -711,6 +1103,9 @@ spec:
         - name: token
           mountPath: /etc/conclave
           readOnly: true
+        - name: tls-nodes
+          mountPath: /etc/conclave-tls/nodes
+          readOnly: true
   volumes:
     - name: token
       secret:
@@ -719,6 +1114,14 @@ spec:
         items:
           - key: token
             path: token
+    - name: tls-nodes
+      secret:
+        secretName: conclave-gateway-node-generated-tls
+        defaultMode: 0440
+        items:
+          - {key: tls.crt, path: tls.crt}
+          - {key: tls.key, path: tls.key}
+          - {key: ca.crt, path: ca.crt}
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: batch/v1
@@ -820,6 +1223,14 @@ spec:
               value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
             - name: CONCLAVE_CLUSTER_TOKEN_FILE
               value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
           resources:
             requests:
               cpu: 50m
@@ -830,6 +1241,9 @@ spec:
             - name: token
               mountPath: /etc/conclave
               readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
       volumes:
         - name: token
           secret:
@@ -838,6 +1252,15 @@ spec:
             items:
               - key: token
                 path: token
+        - name: tls-nodes
+          secret:
+            secretName: conclave-gateway-node-generated-tls
+            optional: true
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: batch/v1
@@ -918,6 +1341,14 @@ spec:
               value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
             - name: CONCLAVE_CLUSTER_TOKEN_FILE
               value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
           resources:
             requests:
               cpu: 50m
@@ -928,6 +1359,9 @@ spec:
             - name: token
               mountPath: /etc/conclave
               readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
       volumes:
         - name: token
           secret:
@@ -936,3 +1370,12 @@ spec:
             items:
               - key: token
                 path: token
+        - name: tls-nodes
+          secret:
+            secretName: conclave-gateway-node-generated-tls
+            optional: true
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}

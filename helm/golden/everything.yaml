@@ -29,6 +29,9 @@ spec:
             matchLabels:
               app.kubernetes.io/name: rooms
               app.kubernetes.io/instance: conclave
+    - ports:
+        - port: host-probes
+      from:
         - namespaceSelector:
             matchLabels:
               kubernetes.io/metadata.name: monitoring
@@ -229,6 +232,9 @@ metadata:
 data:
   founders: "1"
   count: "5"
+  nodeTlsSource: certManager
+  nodeTaintsPolicy: Ignore
+  restoring: "latest"
   contacts: "conclave-rooms-host-0.conclave-rooms-hosts:7100,conclave-rooms-host-1.conclave-rooms-hosts:7100,conclave-rooms-host-2.conclave-rooms-hosts:7100"
   join: "conclave-rooms-host-0.conclave-rooms-hosts:7100,conclave-rooms-host-1.conclave-rooms-hosts:7100,conclave-rooms-host-2.conclave-rooms-hosts:7100"
 ---
@@ -423,6 +429,14 @@ spec:
               value: "[::]:7080"
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
             - name: CONCLAVE_GATEWAY_ROUTE_DOMAINS
               value: "*.apps.example.net"
             - name: CONCLAVE_GATEWAY_MAIL_DOMAINS
@@ -539,6 +553,9 @@ spec:
             - name: token
               mountPath: /etc/conclave
               readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
             - name: tls-smtp
               mountPath: /etc/conclave-tls/smtp
               readOnly: true
@@ -576,6 +593,14 @@ spec:
               - secret:
                   name: "next-token"
                   items: [{key: "token", path: next-token}]
+        - name: tls-nodes
+          secret:
+            secretName: conclave-rooms-gateway-node-tls
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
         - name: tls-smtp
           secret:
             secretName: mail-tls
@@ -688,6 +713,14 @@ spec:
               value: "[::]:7082"
             - name: CONCLAVE_TABLES_CACHE
               value: /var/cache/conclave
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
               value: "s3://rooms/files"
             - name: CONCLAVE_TABLES_MAX_ROOMS
@@ -741,6 +774,9 @@ spec:
               readOnly: true
             - name: cache
               mountPath: /var/cache/conclave
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
             - mountPath: /etc/conclave-tls/files-store
               name: tls-files-store
               readOnly: true
@@ -757,6 +793,14 @@ spec:
                   items: [{key: "token", path: next-token}]
         - name: cache
           emptyDir: {}
+        - name: tls-nodes
+          secret:
+            secretName: conclave-rooms-gateway-node-tls
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
         - name: tls-files-store
           projected:
             sources:
@@ -846,6 +890,14 @@ spec:
                 configMapKeyRef: {name: conclave-rooms-hosts, key: contacts}
             - name: CONCLAVE_WORKER_PROBE_LISTEN
               value: "[::]:7082"
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
               value: "s3://rooms/files"
             - name: CONCLAVE_GATEWAY_OUTGOING_ALLOW
@@ -899,6 +951,9 @@ spec:
             - name: token
               mountPath: /etc/conclave
               readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
             - mountPath: /etc/conclave-tls/files-store
               name: tls-files-store
               readOnly: true
@@ -913,6 +968,14 @@ spec:
               - secret:
                   name: "next-token"
                   items: [{key: "token", path: next-token}]
+        - name: tls-nodes
+          secret:
+            secretName: conclave-rooms-gateway-node-tls
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
         - name: tls-files-store
           projected:
             sources:
@@ -974,6 +1037,7 @@ metadata:
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
+    conclave/node-tls-source: certManager
     example.org/owner: platform
 spec:
   serviceName: conclave-rooms-hosts
@@ -1004,6 +1068,7 @@ spec:
       annotations:
         example.org/owner: platform
         example.org/team: rooms
+        kubectl.kubernetes.io/default-container: host
     spec:
       serviceAccountName: conclave-rooms
       automountServiceAccountToken: false
@@ -1039,8 +1104,8 @@ spec:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
-          # With Honor, a node that is drained or lost does not count, so its host may go to a node that has one already.
-          nodeTaintsPolicy: Honor
+          # With Ignore, a node that is drained or lost still counts, so its host does not go to a node that has one.
+          nodeTaintsPolicy: Ignore
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: rooms
@@ -1049,13 +1114,65 @@ spec:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: DoNotSchedule
-          nodeTaintsPolicy: Honor
+          nodeTaintsPolicy: Ignore
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: rooms
               app.kubernetes.io/instance: conclave
               app.kubernetes.io/component: host
       initContainers:
+        - name: copy-certificate
+          image: "registry.example/conclave@sha256:0f1e2d3c4b5a69788796a5b4c3d2e1f00f1e2d3c4b5a69788796a5b4c3d2e1f0"
+          imagePullPolicy: Always
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          restartPolicy: Always
+          command: [sh, -euc]
+          args:
+            - |
+              trap 'exit 0' TERM
+              umask 077
+              while true; do
+                for file in ca.crt tls.crt tls.key; do
+                  if ! cmp -s "$FROM/$file" "$TO/$file"; then
+                    cat "$FROM/$file" > "$TO/partial"
+                    mv "$TO/partial" "$TO/$file"
+                  fi
+                done
+                sleep 2 &
+                wait $!
+              done
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: FROM
+              value: /etc/conclave-tls/all-hosts/$(POD_NAME)
+            - name: TO
+              value: /etc/conclave-tls/nodes
+          # The host starts after this probe has passed. The key is the last file to be copied.
+          startupProbe:
+            exec:
+              command: [test, -e, /etc/conclave-tls/nodes/tls.key]
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 60
+          resources:
+            requests:
+              cpu: 10m
+              memory: 16Mi
+            limits:
+              memory: 64Mi
+          volumeMounts:
+            - name: tls-all-hosts
+              mountPath: /etc/conclave-tls/all-hosts
+              readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
         - name: restore
           image: "registry.example/conclave@sha256:0f1e2d3c4b5a69788796a5b4c3d2e1f00f1e2d3c4b5a69788796a5b4c3d2e1f0"
           imagePullPolicy: Always
@@ -1073,6 +1190,9 @@ spec:
           volumeMounts:
             - name: token
               mountPath: /etc/conclave
+              readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
               readOnly: true
             - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
             - mountPath: /etc/conclave-tls/files-store
@@ -1104,6 +1224,14 @@ spec:
               value: /etc/conclave/next-token
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
               value: "s3://rooms/files"
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
             - name: AWS_REGION
               value: eu-west-1
             - name: AWS_CA_BUNDLE
@@ -1162,8 +1290,19 @@ spec:
               value: $(POD_NAME).conclave-rooms-hosts:7100
             - name: CONCLAVE_HOST_LISTEN
               value: "[::]:7100"
-            - name: CONCLAVE_HOST_INSECURE
-              value: "true"
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
+            - name: CONCLAVE_HOST_PROBE_LISTEN
+              value: "[::]:7101"
+            # For operator commands in this container: the certificate is not valid for their default, 127.0.0.1.
+            - name: CONCLAVE_GATEWAY_HOSTS
+              value: $(POD_NAME).conclave-rooms-hosts:7100
             - name: CONCLAVE_HOST_DATA
               value: /data
             - name: CONCLAVE_HOST_ZONE
@@ -1210,26 +1349,28 @@ spec:
           ports:
             - name: nodes
               containerPort: 7100
+            - name: host-probes
+              containerPort: 7101
           # Startup and liveness ask for no majority: a host that waits for others must not be killed for it. Readiness tells
           # the disruption budget and upgrades whether another host may stop: only once this one has caught up.
           startupProbe:
             httpGet:
               path: /metrics
-              port: nodes
+              port: host-probes
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 120
           readinessProbe:
             httpGet:
               path: /ready
-              port: nodes
+              port: host-probes
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3
           livenessProbe:
             httpGet:
               path: /metrics
-              port: nodes
+              port: host-probes
             periodSeconds: 20
             timeoutSeconds: 15
             failureThreshold: 6
@@ -1245,6 +1386,9 @@ spec:
             - name: token
               mountPath: /etc/conclave
               readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
             - mountPath: /scripts
               name: scripts
               readOnly: true
@@ -1259,6 +1403,44 @@ spec:
               - secret:
                   name: "next-token"
                   items: [{key: "token", path: next-token}]
+        - name: tls-nodes
+          emptyDir:
+            medium: Memory
+            sizeLimit: 4Mi
+        - name: tls-all-hosts
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: conclave-rooms-host-0-tls
+                  items:
+                    - {key: tls.crt, path: conclave-rooms-host-0/tls.crt}
+                    - {key: tls.key, path: conclave-rooms-host-0/tls.key}
+                    - {key: ca.crt, path: conclave-rooms-host-0/ca.crt}
+              - secret:
+                  name: conclave-rooms-host-1-tls
+                  items:
+                    - {key: tls.crt, path: conclave-rooms-host-1/tls.crt}
+                    - {key: tls.key, path: conclave-rooms-host-1/tls.key}
+                    - {key: ca.crt, path: conclave-rooms-host-1/ca.crt}
+              - secret:
+                  name: conclave-rooms-host-2-tls
+                  items:
+                    - {key: tls.crt, path: conclave-rooms-host-2/tls.crt}
+                    - {key: tls.key, path: conclave-rooms-host-2/tls.key}
+                    - {key: ca.crt, path: conclave-rooms-host-2/ca.crt}
+              - secret:
+                  name: conclave-rooms-host-3-tls
+                  items:
+                    - {key: tls.crt, path: conclave-rooms-host-3/tls.crt}
+                    - {key: tls.key, path: conclave-rooms-host-3/tls.key}
+                    - {key: ca.crt, path: conclave-rooms-host-3/ca.crt}
+              - secret:
+                  name: conclave-rooms-host-4-tls
+                  items:
+                    - {key: tls.crt, path: conclave-rooms-host-4/tls.crt}
+                    - {key: tls.key, path: conclave-rooms-host-4/tls.key}
+                    - {key: ca.crt, path: conclave-rooms-host-4/ca.crt}
         - name: backup-key
           secret: {secretName: "backup-key", defaultMode: 0440}
         - name: tls-files-store
@@ -1365,6 +1547,9 @@ spec:
                 - name: token
                   mountPath: /etc/conclave
                   readOnly: true
+                - name: tls-nodes
+                  mountPath: /etc/conclave-tls/nodes
+                  readOnly: true
                 - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
                 - mountPath: /etc/conclave-tls/files-store
                   name: tls-files-store
@@ -1386,6 +1571,14 @@ spec:
                   value: /etc/conclave/next-token
                 - name: CONCLAVE_CLUSTER_OBJECT_STORE
                   value: "s3://rooms/files"
+                - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+                  value: /etc/conclave-tls/nodes/tls.crt
+                - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+                  value: /etc/conclave-tls/nodes/tls.key
+                - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+                  value: /etc/conclave-tls/nodes/ca.crt
+                - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+                  value: require
                 - name: AWS_REGION
                   value: eu-west-1
                 - name: AWS_CA_BUNDLE
@@ -1423,6 +1616,9 @@ spec:
                 - name: token
                   mountPath: /etc/conclave
                   readOnly: true
+                - name: tls-nodes
+                  mountPath: /etc/conclave-tls/nodes
+                  readOnly: true
                 - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
                 - mountPath: /etc/conclave-tls/files-store
                   name: tls-files-store
@@ -1445,6 +1641,14 @@ spec:
                   value: /etc/conclave/next-token
                 - name: CONCLAVE_CLUSTER_OBJECT_STORE
                   value: "s3://rooms/files"
+                - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+                  value: /etc/conclave-tls/nodes/tls.crt
+                - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+                  value: /etc/conclave-tls/nodes/tls.key
+                - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+                  value: /etc/conclave-tls/nodes/ca.crt
+                - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+                  value: require
                 - name: AWS_REGION
                   value: eu-west-1
                 - name: AWS_CA_BUNDLE
@@ -1474,6 +1678,14 @@ spec:
                   - secret:
                       name: "next-token"
                       items: [{key: "token", path: next-token}]
+            - name: tls-nodes
+              secret:
+                secretName: conclave-rooms-gateway-node-tls
+                defaultMode: 0440
+                items:
+                  - {key: tls.crt, path: tls.crt}
+                  - {key: tls.key, path: tls.key}
+                  - {key: ca.crt, path: ca.crt}
             - name: backup-key
               secret: {secretName: "backup-key", defaultMode: 0440}
             - name: tls-files-store
@@ -1550,6 +1762,167 @@ spec:
                 port:
                   name: grpc
 ---
+# Source: conclave/templates/certificates.yaml
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: conclave-rooms-gateway-node-tls
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: gateway
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  secretName: conclave-rooms-gateway-node-tls
+  commonName: conclave-rooms-gateway
+  usages: ["digital signature","client auth"]
+  privateKey:
+    algorithm: ECDSA
+    size: 256
+    rotationPolicy: Always
+  issuerRef:
+    name: nodes
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: conclave-rooms-host-0-tls
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  secretName: conclave-rooms-host-0-tls
+  commonName: conclave-rooms-host-0
+  dnsNames: ["conclave-rooms-host-0.conclave-rooms-hosts"]
+  usages: ["digital signature","server auth","client auth"]
+  privateKey:
+    algorithm: ECDSA
+    size: 256
+    rotationPolicy: Always
+  issuerRef:
+    name: nodes
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: conclave-rooms-host-1-tls
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  secretName: conclave-rooms-host-1-tls
+  commonName: conclave-rooms-host-1
+  dnsNames: ["conclave-rooms-host-1.conclave-rooms-hosts"]
+  usages: ["digital signature","server auth","client auth"]
+  privateKey:
+    algorithm: ECDSA
+    size: 256
+    rotationPolicy: Always
+  issuerRef:
+    name: nodes
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: conclave-rooms-host-2-tls
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  secretName: conclave-rooms-host-2-tls
+  commonName: conclave-rooms-host-2
+  dnsNames: ["conclave-rooms-host-2.conclave-rooms-hosts"]
+  usages: ["digital signature","server auth","client auth"]
+  privateKey:
+    algorithm: ECDSA
+    size: 256
+    rotationPolicy: Always
+  issuerRef:
+    name: nodes
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: conclave-rooms-host-3-tls
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  secretName: conclave-rooms-host-3-tls
+  commonName: conclave-rooms-host-3
+  dnsNames: ["conclave-rooms-host-3.conclave-rooms-hosts"]
+  usages: ["digital signature","server auth","client auth"]
+  privateKey:
+    algorithm: ECDSA
+    size: 256
+    rotationPolicy: Always
+  issuerRef:
+    name: nodes
+---
+# Source: conclave/templates/certificates.yaml
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: conclave-rooms-host-4-tls
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    app.kubernetes.io/component: host
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  secretName: conclave-rooms-host-4-tls
+  commonName: conclave-rooms-host-4
+  dnsNames: ["conclave-rooms-host-4.conclave-rooms-hosts"]
+  usages: ["digital signature","server auth","client auth"]
+  privateKey:
+    algorithm: ECDSA
+    size: 256
+    rotationPolicy: Always
+  issuerRef:
+    name: nodes
+---
 # Source: conclave/templates/exposure.yaml
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
@@ -1615,7 +1988,7 @@ spec:
       app.kubernetes.io/name: rooms
       app.kubernetes.io/instance: conclave
   podMetricsEndpoints:
-    - port: nodes
+    - port: host-probes
       interval: 15s
       relabelings:
         # A pod keeps its name when it starts anew, and gets another address.
@@ -2020,6 +2393,14 @@ spec:
           value: /etc/conclave/token
         - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
           value: /etc/conclave/next-token
+        - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+          value: /etc/conclave-tls/nodes/tls.crt
+        - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+          value: /etc/conclave-tls/nodes/tls.key
+        - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+          value: /etc/conclave-tls/nodes/ca.crt
+        - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+          value: require
       resources:
         requests:
           cpu: 50m
@@ -2029,6 +2410,9 @@ spec:
       volumeMounts:
         - name: token
           mountPath: /etc/conclave
+          readOnly: true
+        - name: tls-nodes
+          mountPath: /etc/conclave-tls/nodes
           readOnly: true
   volumes:
     - name: token
@@ -2041,6 +2425,14 @@ spec:
           - secret:
               name: "next-token"
               items: [{key: "token", path: next-token}]
+    - name: tls-nodes
+      secret:
+        secretName: conclave-rooms-gateway-node-tls
+        defaultMode: 0440
+        items:
+          - {key: tls.crt, path: tls.crt}
+          - {key: tls.key, path: tls.key}
+          - {key: ca.crt, path: ca.crt}
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: batch/v1
@@ -2154,6 +2546,14 @@ spec:
               value: /etc/conclave/token
             - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
               value: /etc/conclave/next-token
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
           resources:
             requests:
               cpu: 50m
@@ -2163,6 +2563,9 @@ spec:
           volumeMounts:
             - name: token
               mountPath: /etc/conclave
+              readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
               readOnly: true
       volumes:
         - name: token
@@ -2175,6 +2578,15 @@ spec:
               - secret:
                   name: "next-token"
                   items: [{key: "token", path: next-token}]
+        - name: tls-nodes
+          secret:
+            secretName: conclave-rooms-gateway-node-tls
+            optional: true
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: batch/v1
@@ -2269,6 +2681,14 @@ spec:
               value: /etc/conclave/token
             - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
               value: /etc/conclave/next-token
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
           resources:
             requests:
               cpu: 50m
@@ -2278,6 +2698,9 @@ spec:
           volumeMounts:
             - name: token
               mountPath: /etc/conclave
+              readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
               readOnly: true
       volumes:
         - name: token
@@ -2290,6 +2713,15 @@ spec:
               - secret:
                   name: "next-token"
                   items: [{key: "token", path: next-token}]
+        - name: tls-nodes
+          secret:
+            secretName: conclave-rooms-gateway-node-tls
+            optional: true
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: batch/v1
@@ -2405,6 +2837,14 @@ spec:
               value: /etc/conclave/token
             - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
               value: /etc/conclave/next-token
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
           resources:
             requests:
               cpu: 50m
@@ -2414,6 +2854,9 @@ spec:
           volumeMounts:
             - name: token
               mountPath: /etc/conclave
+              readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
               readOnly: true
       volumes:
         - name: token
@@ -2426,6 +2869,15 @@ spec:
               - secret:
                   name: "next-token"
                   items: [{key: "token", path: next-token}]
+        - name: tls-nodes
+          secret:
+            secretName: conclave-rooms-gateway-node-tls
+            optional: true
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: batch/v1
@@ -2520,6 +2972,14 @@ spec:
               value: /etc/conclave/token
             - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
               value: /etc/conclave/next-token
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: require
           resources:
             requests:
               cpu: 50m
@@ -2529,6 +2989,9 @@ spec:
           volumeMounts:
             - name: token
               mountPath: /etc/conclave
+              readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
               readOnly: true
       volumes:
         - name: token
@@ -2541,3 +3004,12 @@ spec:
               - secret:
                   name: "next-token"
                   items: [{key: "token", path: next-token}]
+        - name: tls-nodes
+          secret:
+            secretName: conclave-rooms-gateway-node-tls
+            optional: true
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}

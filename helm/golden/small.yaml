@@ -16,6 +16,8 @@ metadata:
 data:
   founders: "1"
   count: "1"
+  nodeTlsSource: none
+  nodeTaintsPolicy: Ignore
   contacts: "rooms-host-0.rooms-hosts:7100"
 ---
 # Source: conclave/templates/gateways.yaml
@@ -445,8 +447,8 @@ spec:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: DoNotSchedule
-          # With Honor, a node that is drained or lost does not count, so its host may go to a node that has one already.
-          nodeTaintsPolicy: Honor
+          # With Ignore, a node that is drained or lost still counts, so its host does not go to a node that has one.
+          nodeTaintsPolicy: Ignore
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: conclave
@@ -455,7 +457,7 @@ spec:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
-          nodeTaintsPolicy: Honor
+          nodeTaintsPolicy: Ignore
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: conclave

@@ -109,6 +109,8 @@ metadata:
 data:
   founders: "3"
   count: "3"
+  nodeTlsSource: certManager
+  nodeTaintsPolicy: Ignore
 ---
 # Source: conclave/templates/gateways.yaml
 apiVersion: v1
@@ -611,6 +613,8 @@ spec:
         app.kubernetes.io/name: conclave
         app.kubernetes.io/instance: conclave
         app.kubernetes.io/component: host
+      annotations:
+        kubectl.kubernetes.io/default-container: host
     spec:
       serviceAccountName: default
       automountServiceAccountToken: false
@@ -628,8 +632,8 @@ spec:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: DoNotSchedule
-          # With Honor, a node that is drained or lost does not count, so its host may go to a node that has one already.
-          nodeTaintsPolicy: Honor
+          # With Ignore, a node that is drained or lost still counts, so its host does not go to a node that has one.
+          nodeTaintsPolicy: Ignore
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: conclave
@@ -638,7 +642,7 @@ spec:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
-          nodeTaintsPolicy: Honor
+          nodeTaintsPolicy: Ignore
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: conclave

@@ -6,6 +6,7 @@
 
 mod binary;
 mod containers;
+mod defaults;
 mod installed;
 mod kit;
 mod manifest;
@@ -13,6 +14,7 @@ mod monitoring;
 mod network;
 mod packaging;
 mod rendering;
+mod restore;
 mod scaling;
 mod tls;
 mod upgrade;

@@ -18,6 +18,7 @@ config:
     cpu_millis: 500
 mail: {enabled: true, domains: [rooms.example.org]}
 tls:
+  nodes: {source: none}
   clients: {source: secrets, secret: rooms-certificate}
 networkPolicy:
   gateways: {enabled: true}

@@ -1,3 +1,2 @@
-# As somebody gets it who sets nothing but the token, which would be another one each time.
-clusterToken:
-  value: a-token-for-tests-only
+# No value is set. In helm/golden, a placeholder stands for the generated token, keys and certificates.
+{}

@@ -12,6 +12,8 @@ commonAnnotations: {example.org/owner: platform}
 clusterToken:
   value: a-token-for-tests-only
   nextSecret: next-token
+tls:
+  nodes: {source: certManager, issuerRef: {name: nodes}, hostCertificates: 5}
 routes:
   domains: ["*.apps.example.net"]
 config:

@@ -3,6 +3,8 @@ fullnameOverride: rooms
 clusterToken:
   existingSecret: rooms-token
   key: cluster
+tls:
+  nodes: {source: none}
 hosts:
   count: 1
   podDisruptionBudget: false

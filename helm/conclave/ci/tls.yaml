@@ -1,6 +1,8 @@
 # Clients speak TLS to an ingress; its certificate is in a secret, as cert-manager makes one.
 clusterToken:
   value: a-token-for-tests-only
+tls:
+  nodes: {source: none}
 ingress:
   enabled: true
   className: nginx

@@ -63,6 +63,24 @@ volumeMounts:
 {{- end }}
 {{- end -}}
 
+{{/*
+Returns backup.restore while the installation's restore is unfinished, and otherwise nothing. An upgrade may correct the
+settings of an unfinished restore. A ready host shows that it has finished.
+*/}}
+{{- define "conclave.restore" -}}
+{{- if .Values.backup.restore -}}
+{{- $record := (lookup "v1" "ConfigMap" .Release.Namespace (include "conclave.hosts" .)).data | default dict -}}
+{{- $hosts := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.host" .) -}}
+{{- $isUnfinished := and $record.restoring (not (dig "status" "readyReplicas" 0 $hosts)) -}}
+{{- $hasVolumes := or $hosts (include "conclave.installed" . | fromJson).claims -}}
+{{- if or $isUnfinished (not $hasVolumes) (not (or $record $hosts)) -}}
+{{- .Values.backup.restore -}}
+{{- else if .Release.IsInstall -}}
+{{- fail "backup.restore: the volumes of an earlier installation exist: clear backup.restore to start that cluster again, or restore into another namespace" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Returns the init container that restores into the first host's empty volume, and makes the other hosts wait. */}}
 {{- define "conclave.restoreContainer" -}}
 - name: restore

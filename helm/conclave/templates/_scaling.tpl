@@ -39,6 +39,23 @@ Returns, as JSON, what Kubernetes knows about the hosts before this release is a
 {{- toJson (dict "founders" (coalesce $founders $given (min $count 64)) "replicas" $replicas "recorded" (int $record.count) "claims" $claims) -}}
 {{- end -}}
 
+{{/*
+Resolves a `value` that may be "auto". A new installation gets `new`, and an upgrade keeps what the hosts' ConfigMap records
+under `key`. A record of 0.4.0 lacks the key, and stands for `unrecorded`. Also takes `root`.
+*/}}
+{{- define "conclave.resolveAuto" -}}
+{{- if ne .value "auto" -}}
+{{- .value -}}
+{{- else -}}
+{{- $record := and .root.Release.IsUpgrade (lookup "v1" "ConfigMap" .root.Release.Namespace (include "conclave.hosts" .root)).data -}}
+{{- if $record }}{{ get $record .key | default .unrecorded }}{{ else }}{{ .new }}{{ end -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "conclave.nodeTaintsPolicy" -}}
+{{- include "conclave.resolveAuto" (dict "root" . "value" .Values.hosts.spread.nodeTaintsPolicy "key" "nodeTaintsPolicy" "new" "Ignore" "unrecorded" "Honor") -}}
+{{- end -}}
+
 {{/* Returns the addresses of the first `count` hosts. Also takes `root`. The short names work in any namespace. */}}
 {{- define "conclave.hostAddresses" -}}
 {{- $addresses := list -}}

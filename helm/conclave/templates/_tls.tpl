@@ -2,6 +2,7 @@
 Returns the TLS values as JSON, with these derived fields:
 - `enabled`: the port serves TLS.
 - `only`: the port refuses plain text.
+- `nodes.source`: never "auto".
 - `nodes.mode`: "none" without TLS.
 - `nodes.hostSecrets`, `nodes.gatewaySecret`, `clients.secret`: names of the Secrets, for every source.
 - `clients.url`: the address that `helm test` and the notes use.
@@ -9,6 +10,7 @@ Returns the TLS values as JSON, with these derived fields:
 {{- define "conclave.tls" -}}
 {{- $gateway := include "conclave.gateway" . -}}
 {{- $nodes := deepCopy .Values.tls.nodes -}}
+{{- $_ := set $nodes "source" (include "conclave.resolveAuto" (dict "root" . "value" $nodes.source "key" "nodeTlsSource" "new" "generated" "unrecorded" "none")) -}}
 {{- $clients := deepCopy .Values.tls.clients -}}
 {{- /* The two sources use different names, so that neither finds a Secret that the other left behind. */ -}}
 {{- $suffixes := dict "certManager" "tls" "generated" "generated-tls" -}}

@@ -56,6 +56,23 @@
 {{- end -}}
 {{- end -}}
 
+{{/*
+Fails if each rendering would replace generated certificates, because Helm cannot see the installed ones. A rendering that
+also generates the token passes as a preview: Kubernetes refuses a second one, so no tool can keep applying it.
+*/}}
+{{- define "conclave.checkCertificatesCanBeKept" -}}
+{{- $tls := include "conclave.tls" . | fromJson -}}
+{{- $token := .Values.clusterToken -}}
+{{- range $part := list "nodes" "clients" -}}
+{{- if and (eq (get $tls $part).source "generated") (or $token.existingSecret $token.value) -}}
+{{- /* Only without a cluster is the result empty: a list without items still has its kind. */ -}}
+{{- if not (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace "") -}}
+{{- fail (printf "tls.%s.source: the chart cannot keep generated certificates, because this rendering does not see the cluster, as under Argo CD: set it to certManager or secrets, or to none for plain text. A cluster that runs in plain text needs none. For a preview with Helm, use --dry-run=server" $part) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Returns the node TLS mode of the installed StatefulSet that it is given, or "none". */}}
 {{- define "conclave.installedNodeTlsMode" -}}
 {{- $mode := "none" -}}

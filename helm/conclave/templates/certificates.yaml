@@ -1,5 +1,6 @@
 {{- include "conclave.checkNodeTls" . }}
 {{- include "conclave.checkClientTls" . }}
+{{- include "conclave.checkCertificatesCanBeKept" . }}
 {{- include "conclave.checkNodeTlsUpgrade" . }}
 {{- $tls := include "conclave.tls" . | fromJson }}
 {{- $gateway := include "conclave.gateway" . }}

@@ -5,6 +5,7 @@
 {{- /* The next upgrade reads this annotation to detect a change of the source. */}}
 {{- $annotations := $tls.nodes.enabled | ternary (dict "conclave/node-tls-source" $tls.nodes.source) dict }}
 {{- $storage := $hosts.storage }}
+{{- $taintsPolicy := include "conclave.nodeTaintsPolicy" . }}
 {{- $founders := int (include "conclave.installed" . | fromJson).founders }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.host" .) }}
 {{- $claim := index .spec.volumeClaimTemplates 0 }}
@@ -58,7 +59,9 @@ spec:
       app.kubernetes.io/component: host
   template:
     metadata:
-      {{- include "conclave.podMetadata" (dict "root" . "component" "host" "role" $hosts) | nindent 6 }}
+      {{- /* Otherwise `kubectl exec` prints a notice about the sidecar. */}}
+      {{- $main := $tls.nodes.enabled | ternary (dict "kubectl.kubernetes.io/default-container" "host") dict }}
+      {{- include "conclave.podMetadata" (dict "root" . "component" "host" "role" $hosts "annotations" $main) | nindent 6 }}
     spec:
       {{- include "conclave.pod" . | nindent 6 }}
       {{- with include "conclave.scheduling" $hosts | trim }}
@@ -69,8 +72,8 @@ spec:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: {{ $hosts.spread.nodes }}
-          # With Honor, a node that is drained or lost does not count, so its host may go to a node that has one already.
-          nodeTaintsPolicy: {{ $hosts.spread.nodeTaintsPolicy }}
+          # With Ignore, a node that is drained or lost still counts, so its host does not go to a node that has one.
+          nodeTaintsPolicy: {{ $taintsPolicy }}
           labelSelector:
             matchLabels:
               {{- include "conclave.release" . | nindent 14 }}
@@ -78,12 +81,12 @@ spec:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: {{ $hosts.spread.zones }}
-          nodeTaintsPolicy: {{ $hosts.spread.nodeTaintsPolicy }}
+          nodeTaintsPolicy: {{ $taintsPolicy }}
           labelSelector:
             matchLabels:
               {{- include "conclave.release" . | nindent 14 }}
               app.kubernetes.io/component: host
-      {{- $restore := .Values.backup.restore }}
+      {{- $restore := include "conclave.restore" . }}
       {{- if or $tls.nodes.enabled $restore $hosts.initContainers }}
       initContainers:
         {{- if $tls.nodes.enabled }}

@@ -46,11 +46,9 @@ spec:
   {{- if eq (.alert | default "") "ConclaveBackupOld" }}
   {{- $hours := $backup.maxAgeHours | int }}
   {{- $_ := set . "expr" (replace "26 * 3600" (printf "%d * 3600" $hours) .expr) }}
-  {{- if $backup.schedule }}
-  {{- /* A CronJob that never starts leaves no metric. */}}
+  {{- /* A cluster that has never tried a backup has no metric. */}}
   {{- $never := dict "expr" (printf "absent(conclave_backup_last_success_seconds{job=%q})" $job) "for" (printf "%dh" $hours) "labels" (dict "backup" "none") }}
   {{- $_ = set $group "rules" (append $group.rules (merge $never .)) }}
-  {{- end }}
   {{- end }}
   {{- end }}
   {{- end }}

@@ -13,6 +13,11 @@ metadata:
 data:
   founders: {{ quote $founders }}
   count: {{ quote $count }}
+  nodeTlsSource: {{ (include "conclave.tls" . | fromJson).nodes.source }}
+  nodeTaintsPolicy: {{ include "conclave.nodeTaintsPolicy" . }}
+  {{- with include "conclave.restore" . }}
+  restoring: {{ quote . }}
+  {{- end }}
   {{- /* Pods read these addresses when they start, so a change of the addresses restarts no pod. */}}
   {{- if lt $founders 3 }}
   contacts: {{ include "conclave.contacts" . | quote }}

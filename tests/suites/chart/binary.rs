@@ -117,7 +117,8 @@ fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
 /// generated, and issues a certificate where the manifests have none.
 fn write_certificates(manifests: &[Value], pod: &str, mounts: &Path) -> Result<()> {
     let authority = Authority::new("chart test")?;
-    let issued = authority.issue(&[format!("{pod}.conclave-hosts").as_str()])?;
+    let service = pod.replace("-host-0", "-hosts");
+    let issued = authority.issue(&[format!("{pod}.{service}").as_str()])?;
     let node = if pod.contains("-host-") { pod } else { "conclave-gateway-node" };
     for (mount, owner) in [("nodes", node), ("clients", "conclave-gateway"), ("client-ca", "conclave-gateway")] {
         let folder = mounts.join(mount);

@@ -14,8 +14,7 @@ use serde_json::Value;
 const FOLDER: &str = "CONCLAVE_CHART";
 /// Names of the Helm values files in `helm/conclave/ci`. The expected manifests for each file are in `helm/golden`.
 pub const CASES: [&str; 6] = ["defaults", "small", "tls", "everything", "tls-cert-manager", "tls-secrets"];
-/// Name of the Helm values file for which the chart generates random keys. The manifests differ on every run, so
-/// `helm/golden` has no expected output for them.
+/// Name of the Helm values file for which the chart generates all certificates. `helm/golden` has no file for it.
 pub const GENERATED: &str = "tls-generated";
 pub const NAMESPACE: &str = "rooms";
 

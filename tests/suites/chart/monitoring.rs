@@ -46,7 +46,11 @@ fn chart_alerts_equal_those_in_deploy_and_query_only_metrics_of_their_own_helm_r
     let expected = kit.parse(&source.replace(r#"job=~"conclave.*""#, r#"job="rooms/conclave""#))?;
     let mut expected = expected.into_iter().next().context("no rules")?;
     expected["groups"][0]["rules"][0]["expr"] = r#"label_replace(vector(5), "job", "rooms/conclave", "", "")"#.into();
-    let installed = installed_rules(kit)?;
+    let mut installed = installed_rules(kit)?;
+    // The chart adds the alert for a cluster that has never tried a backup.
+    let added = installed["groups"][0]["rules"].as_array_mut().and_then(Vec::pop).context("no rules")?;
+    ensure!(added["alert"] == "ConclaveBackupOld" && added["for"] == "26h", "{added}");
+    ensure!(added["expr"] == r#"absent(conclave_backup_last_success_seconds{job="rooms/conclave"})"#, "{added}");
     ensure!(installed == expected, "the chart installs {installed:#}");
     Ok(())
 }

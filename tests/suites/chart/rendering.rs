@@ -28,7 +28,10 @@ fn the_chart_renders_the_golden_manifests() -> Result<()> {
     for case in CASES {
         let values = values(case);
         output(kit.helm_command().args(["lint", "--strict", "--values", &values]).arg(chart()))?;
-        let rendered = kit.render(&["--values", &values])?;
+        let mut rendered = kit.render(&["--values", &values])?;
+        if case == "defaults" {
+            rendered = without_random_data(&rendered);
+        }
         if std::env::var_os(REWRITE).is_some() {
             fs::write(golden(case), &rendered)?;
         }
@@ -41,6 +44,15 @@ fn the_chart_renders_the_golden_manifests() -> Result<()> {
         );
     }
     Ok(())
+}
+
+/// Replaces the generated token, keys and certificates with the word "random" in Base64.
+fn without_random_data(manifests: &str) -> String {
+    let replace = |line: &str| match line.split_once(": ") {
+        Some((key @ ("  token" | "  ca.crt" | "  tls.crt" | "  tls.key"), _)) => format!("{key}: cmFuZG9t\n"),
+        _ => format!("{line}\n"),
+    };
+    manifests.lines().map(replace).collect()
 }
 
 #[test]

@@ -44,6 +44,7 @@ fn changing_the_host_count_runs_helm_hooks_and_restarts_no_pod() -> Result<()> {
         ("defaults", 3, 5, &before),
         ("defaults", 5, 3, &both),
         ("defaults", 1, 3, &before),
+        ("defaults", 3, 8, &before),
         ("tls-cert-manager", 3, 4, &before),
     ] {
         let values = values(case);

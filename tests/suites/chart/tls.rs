@@ -87,7 +87,9 @@ fn insecure_option_is_set_only_for_processes_that_accept_or_open_plain_text_conn
         ("tls-secrets", "tls.nodes.mode=prefer,tls.clients.acceptPlain=false", [true, false]),
         ("tls-secrets", "tls.nodes.mode=require,tls.clients.acceptPlain=false", [false, false]),
         ("tls-secrets", "tls.nodes.mode=require,tls.clients.acceptPlain=true", [false, true]),
-        ("defaults", "tls.clients.source=secrets,tls.clients.secret=a", [true, true]),
+        ("defaults", "tls.nodes.source=auto", [false, true]),
+        ("defaults", "tls.clients.source=secrets,tls.clients.secret=a", [false, false]),
+        ("small", "tls.clients.source=secrets,tls.clients.secret=a", [true, true]),
         ("defaults", "tls.nodes.source=certManager,tls.nodes.issuerRef.name=a", [false, true]),
     ] {
         let manifests = kit.manifests(&["--values", &values(case), "--set", change])?;

@@ -1,13 +1,14 @@
 //! Checks `helm upgrade` against a mock Kubernetes API server.
 
 use std::fs;
+use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::chart::installed::Installed;
-use crate::chart::kit::{GENERATED, golden, kit, values};
-use crate::chart::manifest::{manifests_of_kind, named};
+use crate::chart::kit::{GENERATED, golden, kit, output, values};
+use crate::chart::manifest::{manifests_of_kind, named, write_secret};
 
 #[test]
 fn helm_upgrade_refuses_changes_to_immutable_settings() -> Result<()> {
@@ -115,10 +116,41 @@ fn helm_upgrade_keeps_generated_certificates_and_issues_missing_ones() -> Result
 }
 
 #[test]
+fn helm_upgrade_renews_old_generated_certificates_once_and_old_and_new_ones_trust_each_other() -> Result<()> {
+    let test = "helm_upgrade_renews_old_generated_certificates_once_and_old_and_new_ones_trust_each_other";
+    let Some(kit) = kit(test) else { return Ok(()) };
+    let (host, gateway) = ("conclave-host-0-generated-tls", "conclave-gateway-node-generated-tls");
+    let upgrade = |installed: &[Value], old_secret: &str| {
+        let mut installed = installed.to_vec();
+        for secret in installed.iter_mut().filter(|thing| thing["metadata"]["name"] == old_secret) {
+            secret["metadata"]["creationTimestamp"] = json!("2000-01-01T00:00:00Z");
+        }
+        kit.parse(&Installed::holding(kit, &installed)?.upgrade(kit, &[])?)
+    };
+    let first = kit.manifests(&[])?;
+    for (old_secret, expected) in [(host, [true, false]), ("conclave-node-ca", [true, true])] {
+        let second = upgrade(&first, old_secret)?;
+        for (name, is_renewed) in [host, gateway].into_iter().zip(expected) {
+            let differs = named(&first, "Secret", name)?["data"] != named(&second, "Secret", name)?["data"];
+            ensure!(differs == is_renewed, "{name} is wrongly kept or renewed when {old_secret} is old");
+        }
+        ensure!(upgrade(&second, old_secret)? == second, "{old_secret} is renewed again");
+
+        let folder = tempfile::tempdir()?;
+        write_secret(named(&first, "Secret", host)?, &folder.path().join("old"))?;
+        write_secret(named(&second, "Secret", host)?, &folder.path().join("new"))?;
+        for files in [["old/ca.crt", "new/tls.crt"], ["new/ca.crt", "old/tls.crt"]] {
+            output(Command::new("openssl").args(["verify", "-CAfile"]).args(files).current_dir(&folder))?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
 fn helm_upgrade_changes_node_tls_only_one_step_at_a_time() -> Result<()> {
     let Some(kit) = kit("helm_upgrade_changes_node_tls_only_one_step_at_a_time") else { return Ok(()) };
     let secrets = values("tls-secrets");
-    let plain = Installed::start(kit, &golden("defaults"))?;
+    let plain = Installed::start(kit, &golden("tls"))?;
     let preferring = Installed::start(kit, &golden("tls-secrets"))?;
     let mut manifests = kit.read(&golden("tls-secrets"))?;
     for thing in manifests.iter_mut().filter(|thing| thing["kind"] == "StatefulSet") {

@@ -4,6 +4,8 @@ use anyhow::{Context, Result, ensure};
 
 use crate::chart::kit::{kit, values};
 
+const BACKUPS: &str = "backup.schedule=@daily,backup.url=s3://backups";
+
 #[test]
 fn invalid_chart_values_are_refused_with_their_path() -> Result<()> {
     let Some(kit) = kit("invalid_chart_values_are_refused_with_their_path") else { return Ok(()) };
@@ -60,10 +62,13 @@ fn invalid_chart_values_are_refused_with_their_path() -> Result<()> {
 #[test]
 fn install_notes_show_the_image_tag_and_warn_of_risky_values() -> Result<()> {
     let Some(kit) = kit("install_notes_show_the_image_tag_and_warn_of_risky_values") else { return Ok(()) };
-    let notes = kit.notes(&["--set", "image.tag=0.4.0"])?;
+    let notes = kit.notes(&["--set", "image.tag=0.4.0", "--set", BACKUPS])?;
     ensure!(notes.starts_with("Conclave 0.4.0: 3 host(s)") && !notes.contains("WARNING"), "{notes}");
     ensure!(notes.contains("config.gateway.page=true"), "nothing says how browsers get a page: {notes}");
     for (value, warning) in [
+        ("backup.schedule=", "WARNING: the chart takes no backups"),
+        ("tls.nodes.source=none", "tls.nodes.source=generated,tls.nodes.mode=accept"),
+        ("hosts.spread.nodeTaintsPolicy=Honor", "WARNING: a drain can put two hosts on one node"),
         ("hosts.count=1", "WARNING: one host"),
         ("hosts.count=2", "WARNING: two hosts"),
         ("hosts.founders=5", "waits for all its 5 founders"),
@@ -109,7 +114,7 @@ fn install_notes_with_tls_show_https_commands_and_the_next_step() -> Result<()> 
     ] {
         ensure!(notes.contains(expected), "no `{expected}` in {notes}");
     }
-    let notes = kit.notes(&["--values", &values("tls-cert-manager")])?;
+    let notes = kit.notes(&["--values", &values("tls-cert-manager"), "--set", BACKUPS])?;
     ensure!(notes.contains("--address https://rooms.example.org\n"), "{notes}");
     ensure!(!notes.contains("http://") && !notes.contains("WARNING"), "{notes}");
     Ok(())
