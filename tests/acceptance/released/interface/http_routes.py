@@ -35,16 +35,16 @@ def collect(source: Path) -> dict[str, str]:
 
 
 class Gateway:
-    """Probes a method's route once, if several releases have it with the same fields."""
+    """Sends each distinct probe once."""
 
     def __init__(self, address: str, operator_key: str) -> None:
         self.address = address
         self.headers = {"Authorization": f"Bearer {operator_key}"}
         self.probes: dict[tuple[str, str, str], Answer] = {}
 
-    def breaks(self, release: str, routes: dict[str, str]) -> Iterator[str]:
+    def breaks(self, routes: dict[str, str]) -> Iterator[str]:
         for name, route in routes.items():
-            method = pool(release).FindMethodByName(f"{PACKAGE}.{name.replace('/', '.')}")
+            method = pool().FindMethodByName(f"{PACKAGE}.{name.replace('/', '.')}")
             for template in dict.fromkeys([route, f"POST /v1/{name}"]):
                 yield from (f"{template}: {problem}" for problem in self._mapping_breaks(template, method))
             if method.name not in CREATING:

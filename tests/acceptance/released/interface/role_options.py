@@ -24,7 +24,8 @@ ROLES = {
 NOT_FOR_HOSTS = ("cluster.object_store",)
 
 
-def breaks(cluster: Cluster, released: dict[str, Any], earlier: dict[str, Any]) -> Iterator[str]:
+def breaks(cluster: Cluster, released: dict[str, Any]) -> Iterator[str]:
+    earlier = configuration.since(released, "0.1.0", "0.2.0")
     samples = {name: option["like"] for name, option in released.items() if name not in earlier}
     with tempfile.TemporaryDirectory(prefix="conclave-") as name:
         folder = Path(name)

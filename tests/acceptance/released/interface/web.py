@@ -11,12 +11,13 @@ TIMEOUT_SECONDS = 90
 
 
 def request(address: str, verb: str, path: str, headers: dict[str, str], body: str = "") -> Answer:
-    """Follows no redirect, and sends no empty header. Reads a stream of events only with `until=live`."""
+    """Follows no redirect, and sends no empty header. Reads a stream of events only if it ends by itself."""
     connection = http.client.HTTPConnection(address.removeprefix("http://"), timeout=TIMEOUT_SECONDS)
     with contextlib.closing(connection):
         connection.request(verb, path, body.encode() or None, {name: text for name, text in headers.items() if text})
         response = connection.getresponse()
-        is_endless = response.headers.get_content_type() == "text/event-stream" and "until=live" not in path
+        has_end = "until=live" in path or "heldOnly=true" in path
+        is_endless = response.headers.get_content_type() == "text/event-stream" and not has_end
         text = "" if is_endless else response.read().decode(errors="replace")
         return Answer(response.status, decode(response.headers.get_content_type(), text), response.headers)
 

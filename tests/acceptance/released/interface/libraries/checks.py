@@ -1,4 +1,4 @@
-"""Runs the frozen programs of each release on that release's libraries, and on those of the checkout."""
+"""Runs the frozen programs on the latest release's libraries, and on those of the checkout."""
 
 import contextlib
 import json
@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
-from kit.api import LISTS, RELEASES, THIRD
+from kit.api import LATEST, LISTS
 from kit.cluster import Cluster
 from kit.report import Report
 
@@ -21,7 +21,6 @@ Library = PythonLibrary | TypeScriptLibrary
 Builds = dict[tuple[type[Library], str], Future[Library] | str]
 
 KINDS = (PythonLibrary, TypeScriptLibrary)
-RELEASES_WITH_LIBRARIES = RELEASES[RELEASES.index(THIRD) :]
 CHECKOUT = "the checkout"
 
 
@@ -32,7 +31,7 @@ def building(source: Path | None) -> Iterator[Builds]:
         yield {
             (kind, version): obstacle(kind, source, version) or pool.submit(build, kind, source, version, folder)
             for kind in KINDS
-            for version in (*RELEASES_WITH_LIBRARIES, CHECKOUT)
+            for version in (LATEST, CHECKOUT)
         }
 
 
@@ -70,28 +69,29 @@ def check(report: Report, builds: Builds, cluster: Cluster) -> None:
     variables = {
         "CONCLAVE_ADDRESS": cluster.address,
         "CONCLAVE_TOKEN": cluster.token("ada", "--scope", "admin", "--scope", "mesh"),
+        "CONCLAVE_GATEWAY_HOSTS": ",".join(cluster.plan["hosts"]),
+        "CONCLAVE_CLUSTER_TOKEN": cluster.plan["cluster_token"],
         "CONCLAVE_BIN": str(cluster.binary),
     }
 
-    def programs(library: Future[Library], release: str) -> list[str]:
-        library.result().run_programs(LISTS / release / "programs", variables)
+    def programs(library: Future[Library]) -> list[str]:
+        library.result().run_programs(LISTS / "programs", variables)
         return []
 
-    def names(library: Future[Library], release: str) -> list[str]:
-        released = json.loads((LISTS / release / f"{library.result().LIST}.json").read_text())
+    def names(library: Future[Library]) -> list[str]:
+        released = json.loads((LISTS / f"{library.result().LIST}.json").read_text())
         return list(library.result().breaks(released))
 
     with ThreadPoolExecutor(2) as pool:
         results = {}
-        for release in RELEASES_WITH_LIBRARIES:
-            for kind in KINDS:
-                for version, attempt in ((release, programs), (CHECKOUT, programs), (CHECKOUT, names)):
-                    title = f"interface of {release}, {kind.LANGUAGE} library of {version}: {attempt.__name__}"
-                    library = builds[kind, version]
-                    if isinstance(library, str):
-                        report.skip(title, library)
-                    else:
-                        results[title] = pool.submit(attempt, library, release)
+        for kind in KINDS:
+            for version, attempt in ((LATEST, programs), (CHECKOUT, programs), (CHECKOUT, names)):
+                title = f"interface, {kind.LANGUAGE} library of {version}: {attempt.__name__}"
+                library = builds[kind, version]
+                if isinstance(library, str):
+                    report.skip(title, library)
+                else:
+                    results[title] = pool.submit(attempt, library)
         for title, result in results.items():
             with report.part(title):
                 report.check(title, result.result())

@@ -15,6 +15,7 @@ from typing import Any
 
 PUBLIC_MODULES = ("", ".blocking", ".errors", ".fsspec", ".langgraph", ".testing", ".v1")
 BLOCKING_PARTS = ("State", "Messages", "Presence", "Documents", "Document", "Files", "Upload", "Tools", "Offer")
+WRITTEN_PARTS = ("State", "Queue", "Message", "Document", "File", "Stream")
 # Programs get these from a client or a room, and never import them. If a class moves, correct its path here.
 RETURNED_CLASSES = {
     "Raw": "_generated.raw:Raw",
@@ -28,9 +29,11 @@ RETURNED_CLASSES = {
     "Tables": "tables:Tables",
     "Tools": "tools:Tools",
     "Offer": "tools:Offer",
-    **{f"{part}Writes": f"transaction:{part}Writes" for part in ("State", "Queue", "Message", "Document", "File")},
+    "Writer": "streams:Writer",
+    **{f"{part}Writes": f"transaction:{part}Writes" for part in WRITTEN_PARTS},
     **{f"blocking {part}": f"blocking.parts:{part}" for part in BLOCKING_PARTS},
     "blocking Tables": "blocking.sql:Tables",
+    "blocking Writer": "blocking.jobs:Writer",
 }
 # The other classes are constructed only by the library.
 CONSTRUCTED_CLASSES = ("Payload", "Statement", "Reject", "Retry", "ConclaveSaver", "ConclaveFileSystem")

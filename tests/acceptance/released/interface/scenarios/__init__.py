@@ -1,1 +1,1 @@
-"""Plays the files `commands.txt` and `requests.txt` of a release. Start reading at `steps.py`."""
+"""Plays the files `commands.txt` and `requests.txt` of the latest release. Start reading at `steps.py`."""

@@ -19,8 +19,8 @@ from .summary import Summary
 TIMEOUT_SECONDS = 120
 
 
-def collect(cluster: Cluster, release: str, variables: dict[str, str]) -> dict[str, Summary]:
-    home = shutil.copytree(LISTS / release / "files", cluster.folder.with_name(f"home-{release}"))
+def collect(cluster: Cluster, variables: dict[str, str]) -> dict[str, Summary]:
+    home = shutil.copytree(LISTS / "files", cluster.folder.with_name("home-of-commands"))
     home.chmod(0o700)
     settings = environment(
         CONCLAVE_ADDRESS=cluster.address,
@@ -53,7 +53,7 @@ def collect(cluster: Cluster, release: str, variables: dict[str, str]) -> dict[s
             return {"status": "0"}
         return {"status": "0", "body": done.stdout if first == "$" else parse(done.stdout)}
 
-    return play(LISTS / release / "commands.txt", perform, variables)
+    return play(LISTS / "commands.txt", perform, variables)
 
 
 def parse(output: str) -> Any:

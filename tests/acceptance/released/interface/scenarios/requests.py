@@ -24,7 +24,7 @@ HANDSHAKE = {
 }
 
 
-def collect(cluster: Cluster, release: str, variables: dict[str, str]) -> dict[str, Summary]:
+def collect(cluster: Cluster, variables: dict[str, str]) -> dict[str, Summary]:
     def perform(step: str) -> dict[str, Any]:
         line, *header_lines = step.removeprefix("REACH ").split(" | ")
         verb, path, *body = line.split(" ", 2)
@@ -44,4 +44,4 @@ def collect(cluster: Cluster, release: str, variables: dict[str, str]) -> dict[s
             found |= {"body": answer.body} if answer.body else {}
         return found
 
-    return play(LISTS / release / "requests.txt", perform, variables)
+    return play(LISTS / "requests.txt", perform, variables)

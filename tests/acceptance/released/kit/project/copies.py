@@ -2,6 +2,7 @@
 
 import json
 import secrets
+import shutil
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -19,6 +20,8 @@ ROOM_ARCHIVE = "lab.room"
 # `conclave dev` serves the plain repository through ClusterService.
 PLAIN = "backups"
 ENCRYPTED = "encrypted-backups"
+# The folder of a repository with the second copies of manifests.
+SPARES = "spares"
 KEY_FILE = "backup-key"
 # The encrypted repository has a backup from before this entry, and an incremental one with it.
 MARKER = f"{ROOM}/state/second-backup"
@@ -55,6 +58,8 @@ def write(cluster: Cluster, project: Json) -> Json:
     backup(cluster, ENCRYPTED, "create")
     client.rpc("StateService/PutEntry", name=MARKER, value=b"yes")
     backup(cluster, ENCRYPTED, "create")
+    if not all(any((cluster.folder / name / SPARES).iterdir()) for name in (PLAIN, ENCRYPTED)):
+        raise ValueError("a backup has no second copy of its manifest")
     return {"served": served, "repositories": {name: contents(cluster, name) for name in (PLAIN, ENCRYPTED)}}
 
 
@@ -63,7 +68,7 @@ def check(place: "Opened", project: Json) -> None:
     for name, step in (
         ("the room archive is imported whole", import_room),
         ("backups are listed and verified", list_and_verify),
-        ("a room is restored whole from the plain backup", restore_room),
+        ("a room is restored whole from the plain backup, by its second copies if it has any", restore_room),
         ("the cluster is restored whole from the encrypted, incremental backup", restore_cluster),
         ("a further backup is taken, and outlasts the pruning of the old ones", back_up_again),
     ):
@@ -93,8 +98,17 @@ def list_and_verify(cluster: Cluster, project: Json) -> Iterator[str]:
 def restore_room(cluster: Cluster, project: Json) -> list[str]:
     client = Client(cluster, project["operator_key"]).create_project("restored")
     source = ["--project", PROJECT, "--room", "lab"]
-    backup(cluster, PLAIN, "restore-room", *source, "--to-project", "restored", "--to", "lab")
+    repository = without_manifests(cluster) if (cluster.folder / PLAIN / SPARES).exists() else PLAIN
+    backup(cluster, repository, "restore-room", *source, "--to-project", "restored", "--to", "lab")
     return compare_imported(client, project)
+
+
+def without_manifests(cluster: Cluster) -> str:
+    """Copies the plain repository, and damages the first copy of each manifest."""
+    copy = shutil.copytree(cluster.folder / PLAIN, cluster.folder / "damaged-backups")
+    for manifest in (copy / "backups").iterdir():
+        manifest.write_bytes(b"damaged")
+    return copy.name
 
 
 def restore_cluster(cluster: Cluster, project: Json) -> list[str]:

@@ -34,8 +34,9 @@ def write(client: Recorder) -> Json:
     client.rpc("FileService/DeleteUpload", **begin_upload(client, "abandoned", PART_BYTES + 1))
     uploads = {path: begin_upload(client, f"unfinished/{path}", size) for path, size in UPLOAD_SIZES.items()}
 
-    # A restored cluster has its own prefix in the object store.
-    client.read("FileService/ListFiles", parent=ROOM).ignoring("prefix").imported("etag", "revision", "object")
+    # A restored cluster has its own prefix in the object store, and its history starts anew.
+    listed = client.read("FileService/ListFiles", parent=ROOM).ignoring("prefix", "history_start_revision")
+    listed.imported("etag", "revision", "object", "room_create_time")
     for path in ("small", "empty", "folder/moved", "committed", *UPLOAD_SIZES):
         client.read("FileService/ReadFile", name=f"{FILES}/{path}", length=2 << 20).ignoring("file").imported()
     client.read("FileService/ListUploads", parent=ROOM).ignoring("prefix").transient()
@@ -71,10 +72,13 @@ def sign_links(client: Recorder) -> Json:
     revoked = client.create_token("mallory", scopes=["files"])["token"]
     links = {
         "write_link": sign("by-link", write=True, credential=kept),
+        "used_link": sign("once", write=True, once=True, credential=kept),
+        "bounded_link": sign("bounded", write=True, once=True, max_bytes=4, credential=kept),
         "read_link": sign("small", credential=kept),
         "revoked_link": sign("small", credential=revoked),
         "expired_link": sign("small", ttl="1200s", download=True),
     }
+    client.http(f"PUT {links['used_link']}", b"once", credential="")
     client.rpc("ProjectService/RevokeToken", parent=PARENT, token=revoked)
     for name in ("read_link", "expired_link"):
         client.read(f"GET {links[name]}", "http", credential="").transient()
@@ -93,3 +97,7 @@ def use(client: Client, notes: Json, outside: Outside) -> Iterator[str]:
     client.http(f"PUT {notes['read_link']}", b"forbidden", credential="", status=403)
     for name in ("revoked_link", "expired_link"):
         client.http(f"GET {notes[name]}", credential="", status=401)
+    if "used_link" in notes:
+        client.http(f"PUT {notes['used_link']}", b"twice", credential="", status=401)
+        client.http(f"PUT {notes['bounded_link']}", b"too long", credential="", status=413)
+        client.http(f"PUT {notes['bounded_link']}", b"fits", credential="")

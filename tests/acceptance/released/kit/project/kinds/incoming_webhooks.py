@@ -1,10 +1,10 @@
-"""Incoming webhooks with their secrets, and the ids of the events that they have accepted."""
+"""Incoming webhooks with their secrets, their arrivals, and the ids of the events that they have accepted."""
 
 import json
 from collections.abc import Iterator
 
 from ...expect import differences
-from ..client import ROOM, Client, Json, encoded
+from ..client import ROOM, Client, Json, encoded, wait_for
 from ..outside import Outside
 from ..readings import Recorder
 from .webhooks import signature
@@ -30,7 +30,17 @@ def write(client: Recorder) -> Json:
         create(client, sender, paused=True)
     webhook = create(client, "standard", paused=False)
     post(client, webhook, "earlier")
+    post(client, webhook, "earlier")
+    post(client, {**webhook, "secret": encoded(b"another secret")}, "refused", status=401)
     client.read("IncomingWebhookService/ListIncomingWebhooks", parent=ROOM)
+    parent = f"{ROOM}/incomingWebhooks/standard"
+
+    def arrivals() -> list[Json]:
+        return client.rpc("IncomingWebhookService/ListWebhookArrivals", parent=parent)["arrivals"]
+
+    wait_for("three arrivals", lambda: len(arrivals()) == 3)
+    client.read("IncomingWebhookService/ListWebhookArrivals", parent=parent).transient()
+    client.read("IncomingWebhookService/GetWebhookArrival", name=arrivals()[-1]["name"]).transient()
     return webhook
 
 

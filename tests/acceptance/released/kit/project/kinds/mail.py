@@ -17,6 +17,8 @@ def write(client: Recorder) -> Json:
     fields = {"parent": ROOM, "annotations": {"desk": "front"}}
     client.rpc("MailboxService/CreateMailbox", address="help@example.test", queue="inbox", public=True, **fields)
     created = client.rpc("MailboxService/CreateMailbox", address="ada@example.test", queue="private", **fields)
+    scans = client.rpc("MailboxService/CreateMailbox", address="scans@example.test", queue="scans", **fields)
+    client.rpc("MailboxService/UpdateMailbox", name=scans["mailbox"]["name"], paused=True, save_attachments=True)
     sender = created["mailbox"]["name"]
     send(client, sender, "earlier")
     file = json.loads(client.items("inbox")[0]["body"])["file"]

@@ -10,6 +10,7 @@ from ..readings import Recorder
 
 MEMORY = f"{ROOM}/memories/facts"
 DETAILS = {"confidence": 0.75, "valid_at": "2020-01-02T03:04:05Z", "metadata": {"source": "letter"}}
+WRITTEN = "2021-03-04T05:06:07Z"
 QUERY = "MATCH (a)-[:KNOWS]->(b) RETURN a.name, b.name ORDER BY a.name"
 
 
@@ -29,7 +30,7 @@ def write(client: Recorder) -> Json:
         upsert(client, "Entity", {**entity, **DETAILS})
     relate(client, "ada", "charles")
     upsert(client, "Errand", {"id": "first", "done": True})
-    source = {"source": "diary", "text": "It rained in London.", "metadata": {"page": "4"}}
+    source = {"source": "diary", "text": "It rained in London.", "metadata": {"page": "4"}, "valid_time": WRITTEN}
     client.rpc("MemoryService/IngestMemory", name=MEMORY, sources=[source])
     embeddings = client.rpc("MemoryService/ListMissingEmbeddings", name=MEMORY, model="tiny")["embeddings"]
     for embedding in embeddings:
@@ -42,10 +43,17 @@ def write(client: Recorder) -> Json:
     client.read("MemoryService/QueryMemory", name=MEMORY, statement=QUERY).imported()
     for question in ({"query": "engine"}, {"query": "unheard", "vector": [1, 0], "model": "tiny"}):
         client.read("MemoryService/RecallMemory", name=MEMORY, limit=1, **question).ignoring("score").imported()
-    return {}
+    client.read("MemoryService/ListMemorySources", name=MEMORY).imported()
+    only = {"sources": ["diary"], "metadata": {"page": "4"}, "start_time": WRITTEN}
+    client.read("MemoryService/RecallMemory", name=MEMORY, query="rained", filter=only).ignoring("score").imported()
+    return {"source": "diary"}
 
 
 def use(client: Client, notes: Json, outside: Outside) -> Iterator[str]:
     relate(client, "charles", "ada")
     found = client.rpc("MemoryService/QueryMemory", name=MEMORY, statement=QUERY)
     yield from differences(2, len(found["rows_json"]), path="relationships")
+    if "source" in notes:
+        # The source's passage goes, and so does the name that came only from it.
+        forgotten = client.rpc("MemoryService/DeleteMemorySources", name=MEMORY, sources=[notes["source"]])
+        yield from differences({"entity_count": "2"}, forgotten, path="forgotten")

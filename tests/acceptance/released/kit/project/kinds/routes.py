@@ -14,12 +14,23 @@ RULES = [
     {"path": "/orders", "public": True, "exact": True, "queue": "orders"},
     {"path": "/api", "strip_prefix": True, "port": 8080},
 ]
+CORS_RULE = {
+    "origins": ["https://app.invalid"],
+    "methods": ["GET"],
+    "allowed_headers": ["x-asked"],
+    "exposed_headers": ["etag"],
+    "max_age_seconds": 77,
+    "credentials": True,
+}
 
 
 def write(client: Recorder) -> Json:
     for page in ("home", "lost"):
         client.rpc("FileService/PutFile", name=f"{ROOM}/files/site/{page}", data=page.encode())
     client.rpc("RouteService/CreateRoute", parent=ROOM, domain=DOMAIN, rules=RULES, annotations={"shop": "bakery"})
+    rules = [{"path": "/", "files": {"folder": "site", "cors_rules": [CORS_RULE]}}]
+    paused = client.rpc("RouteService/CreateRoute", parent=ROOM, domain="paused.localhost", rules=rules)["route"]
+    client.rpc("RouteService/UpdateRoute", name=paused["name"], paused=True)
     client.read("RouteService/ListRoutes", parent=ROOM)
     client.read("GET /", "http", **VISITOR)
     client.read("GET /absent", "http", status=404, **VISITOR)

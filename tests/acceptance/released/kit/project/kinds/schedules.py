@@ -21,6 +21,7 @@ def create(client: Client, schedule: str, **settings: object) -> None:
 def write(client: Recorder) -> Json:
     create(client, "interval", interval="2400s", once=True, missed_runs="MISSED_RUNS_ALL")
     create(client, "paused", cron="5 9 * * MON", time_zone="Europe/Berlin", paused=True, missed_runs="MISSED_RUNS_SKIP")
+    create(client, "skipping", cron="0 9 29 2 *", paused=True, skip_if_waiting=True)
     for schedule in ("interval", "paused"):
         client.rpc("ScheduleService/RunSchedule", name=f"{ROOM}/schedules/{schedule}")
     create(client, "time", time=moment(client.cluster.now() + 1800).isoformat())
@@ -31,7 +32,7 @@ def write(client: Recorder) -> Json:
     wait_for("the first run", lambda: client.items("watermark"))
 
     client.read("ScheduleService/ListSchedules", parent=ROOM).transient().imported(
-        "uid", "room_uid", "create_time", "paused", "next_run_time", "last_run"
+        "uid", "room_uid", "create_time", "paused", "next_run_time", "last_run", "last_item", "etag", "creator"
     )
     client.read("ScheduleService/ListSchedules", parent="rooms/-", id="paused")
     for schedule in ("paused", "watermark"):

@@ -58,7 +58,7 @@ def write(client: Recorder) -> Json:
 
     for name in (GREETER, f"{ROOM}/services/clerk"):
         reading = client.read("SupervisorService/GetService", name=name).ignoring("status")
-        reading.imported("etag", "room_uid", "create_time", "paused", "gateway_url")
+        reading.imported("etag", "room_uid", "create_time", "paused", "gateway_url", "creator", "token_epoch")
     client.read("SupervisorService/GetService", name=GREETER).ignoring("spec", "ports").transient()
     client.read("SupervisorService/GetService", name="rooms/-/services/porter")
     return {}

@@ -10,6 +10,7 @@ from ..readings import Recorder, readable
 
 TYPES = f"{ROOM}/tables/types"
 BOOKS = f"{ROOM}/tables/books"
+EVOLVED = f"{ROOM}/tables/evolved"
 SAMPLES = {
     "Boolean": True,
     "Int8": -8,
@@ -42,14 +43,17 @@ def write(client: Recorder) -> Json:
     client.rpc("TableService/CreateTable", name=f"{TYPES}-draft", columns=columns, rows=rows(sample, {"c0": False}))
     client.rpc("TableService/RenameTable", name=f"{TYPES}-draft", new_table="types")
     write_books(client)
+    for record in ({"id": 1, "size": 1, "tags": {"a": [1]}}, {"id": 1, "size": 1.5, "tags": {"b": "c"}, "new": True}):
+        client.rpc("TableService/MergeTableRows", name=EVOLVED, rows=rows(record), key_columns=["id"], evolve=True)
 
     client.read("TableService/ListTables", parent=ROOM).imported()
     client.read("TableService/ListTableBranches", parent=ROOM).imported()
     client.read("TableService/ListTableVersions", name=BOOKS).imported()
-    for name in (TYPES, BOOKS):
+    for name in (TYPES, BOOKS, EVOLVED):
         client.read("TableService/GetTable", name=name).ignoring("arrow_schema").imported()
     for search in (
         {"name": TYPES},
+        {"name": EVOLVED},
         {"name": BOOKS},
         {"name": BOOKS, "filter": "id < 4", "version": 1},
         {"name": BOOKS, "filter": "id < 4", "branch": "trial"},

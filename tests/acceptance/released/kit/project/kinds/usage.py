@@ -7,11 +7,17 @@ from ..client import PARENT, ROOM, Client, Json, wait_for
 from ..outside import Outside
 from ..readings import Recorder
 
-LIMITS = {"requests_per_second": 9001, "connections": 902}
+LIMITS = {
+    "requests_per_second": 9001,
+    "connections": 902,
+    "model_tokens_per_day": 70_003,
+    "model_tokens_per_month": 800_004,
+}
 
 
 def call_model(client: Client) -> None:
-    client.http("POST /models/openai/v1/chat/completions", {"model": "small", "messages": []})
+    request = {"model": "small", "messages": []}
+    client.http("POST /models/openai/v1/chat/completions", request, headers={"Conclave-Room": "lab"})
 
 
 def total(client: Client, method: str, field: str) -> int:
@@ -35,7 +41,8 @@ def write(client: Recorder) -> Json:
     client.read("QuotaService/ListQuotas")
     day = moment(client.cluster.now()).date().isoformat()
     client.read("UsageService/ListUsage", period=day).growing("day", counters=True)
-    client.read("ModelService/ListModelUsage").transient()
+    for group_by in ("", "room", "participant"):
+        client.read("ModelService/ListModelUsage", group_by=group_by).transient()
     for selection in ({"kind": "refusal"}, {"resource": f"{ROOM}/schedules"}):
         client.read("UsageService/ListAuditEvents", **selection).growing("id").transient()
     return {}
