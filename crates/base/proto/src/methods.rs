@@ -133,7 +133,8 @@ mod tests {
     #[test]
     fn released_feature_levels_gain_no_method() {
         let count = |level| METHODS.iter().filter(|method| method.feature_level == FeatureLevel(level)).count();
-        assert_eq!([1, 2, 3].map(count), [46, 35, 169], "a new method needs feature level {}", FeatureLevel::LATEST);
+        let released = [1, 2, 3, 4].map(count);
+        assert_eq!(released, [46, 35, 169, 26], "a new method needs feature level {}", FeatureLevel::LATEST);
     }
 
     #[test]
