@@ -7,7 +7,7 @@ import time
 from datetime import datetime
 
 import pytest
-from harness import Tenant, until
+from harness import Tenant, in_full_form, until
 
 
 @pytest.fixture
@@ -130,3 +130,36 @@ def test_runs_that_were_due_follow_their_setting_after_both_kinds_of_restore(clu
             earliest, (second, _), *_ = runs(room, missed)
             assert earliest == (first, "STATE_SKIPPED" if missed == "skip" else "STATE_SENT")
             assert (round(second - first) == 2) == (missed == "all")
+
+
+def test_large_room_comes_back_from_a_backup_of_three_hosts_by_each_kind_of_restore(cluster):
+    files = 30 if in_full_form("restores: a room of 300 MiB") else 4
+    cluster.start(hosts=3, shards=8, CONCLAVE_BACKUP_REPOSITORY="backups", CONCLAVE_GATEWAY_BACKUP_REPOSITORY="backups")
+    cluster.add_worker()
+    sh, gateway = cluster.sh, cluster.gateways[0]
+    sh.limit_seconds = 240
+    sh("conclave rooms create lab")
+    content = {f"scan-{number}": os.urandom(10 << 20) for number in range(files)}
+    for path, data in content.items():
+        cluster.put("lab", path, data)
+    sh("conclave backup create; conclave rooms delete lab")
+
+    def is_whole(room):
+        whole = cluster.files(room) == content
+        sh(f"conclave rooms delete {room}")
+        return whole
+
+    sh("conclave backup restore-room --room lab --to copy")
+    assert is_whole("copy")
+    sh("conclave backup restore-project --project default")
+    assert is_whole("lab")
+    operator = sh("unset CONCLAVE_TOKEN; conclave keys create --operator")
+    request = {"project": "default", "room": "lab", "newRoom": "console"}
+    assert gateway.fetch("/v1/backups/latest:restoreRoom", operator, "POST", request)[0] == 200
+
+    def ended_task():
+        task = json.loads(gateway.fetch("/v1/backups", operator)[1])["task"]
+        return task.get("endTime") and task
+
+    assert not until("the console's restore", ended_task, sh.limit_seconds).get("error")
+    assert is_whole("console")

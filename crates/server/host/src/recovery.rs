@@ -81,6 +81,11 @@ impl Recovery {
         Ok(Recovery { former, shards, folder, engine, jump })
     }
 
+    /// Makes the new cluster keep its groups as they are, as after `conclave regroup pause`.
+    pub fn pause_regrouping(&mut self) {
+        self.former.grouping.regroups = false;
+    }
+
     /// Rewrites the folder for a host at `address`, and returns the id of the new cluster.
     pub fn run(self, address: String, zone: String) -> Result<ClusterUuid, RecoveryError> {
         self.run_as(ClusterUuid(random_id()?), address, zone)

@@ -34,6 +34,9 @@ pub use client::{Exporter, Importer};
 pub use jobs::add_jobs;
 pub use service::add_methods;
 
+/// Times that a copy starts again, because a change of leader or a long pause has ended its export's snapshot.
+pub const EXPORT_RESTARTS: usize = 3;
+
 /// Returns a client that reaches all rooms of a project, and its system rooms.
 fn system_client(edge: &Edge, project: &str) -> Result<Client> {
     edge.project_room(project, records::IMPORTS.purpose).actor.client()

@@ -8,12 +8,12 @@ use std::time::Duration;
 use conclave_auth::free_names::label_of;
 use conclave_edge::{Edge, Room, Transaction, last_path_segment};
 use conclave_proto::v1::{self, ErrorReason};
-use conclave_records::restore::Transfer;
+use conclave_records::restore::{Place, Transfer};
 use conclave_records::{Result, rooms};
 
 use crate::export::{Export, Position};
 use crate::identity::MESHAGENT_NAME;
-use crate::{Importer, frame, records, unless};
+use crate::{EXPORT_RESTARTS, Importer, frame, records, unless};
 
 const MARK_TTL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
@@ -44,10 +44,25 @@ pub async fn room(transfer: &mut Transfer, origin: &str) -> Result<()> {
         to.room_uid = uid;
         return Ok(());
     }
+    let writer = to.edge.own_actor(&to.project).client()?;
+    let mut restarts = 0..EXPORT_RESTARTS;
+    loop {
+        let mut importer = Importer::begin(&writer, &to.room, None).await?;
+        let Err(error) = Box::pin(copy(from, to, origin, &mut importer)).await else {
+            warnings.extend(importer.finish(|_| {}).await?.warnings);
+            return Ok(());
+        };
+        importer.cancel().await;
+        if error.reason != Some(ErrorReason::ExportInterrupted) || restarts.next().is_none() {
+            return Err(error);
+        }
+    }
+}
+
+/// Sends the whole room to the import, and sets the uid that the new room will have.
+async fn copy(from: &Place, to: &mut Place, origin: &str, importer: &mut Importer<'_>) -> Result<()> {
     let mut export = Export::new(&from.edge, &from.project, &from.path())?;
     (export.includes_secrets, export.accepts_losses) = (true, true);
-    let writer = to.edge.own_actor(&to.project).client()?;
-    let mut importer = Importer::begin(&writer, &to.room, None).await?;
     let mut position = Position::default();
     let mut previous = bytes::Bytes::new();
     let mut has_ended = false;
@@ -68,7 +83,6 @@ pub async fn room(transfer: &mut Transfer, origin: &str) -> Result<()> {
     importer
         .write(frame::Frame { chunk: Default::default(), is_last: true }.encode(frame::checksum(&previous))?)
         .await?;
-    warnings.extend(importer.finish(|_| {}).await?.warnings);
     Ok(())
 }
 

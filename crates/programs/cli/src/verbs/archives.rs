@@ -16,8 +16,6 @@ use super::print;
 use crate::flags::{ArchivesCommand, Output};
 
 const COLUMNS: [&str; 6] = ["room", "id", "state", "source_revision", "size_bytes", "error"];
-/// Times that an export to a file starts again, because a change of leader ends its snapshot.
-const RESTARTS: usize = 3;
 
 pub async fn run(client: &Client, output: Output, command: ArchivesCommand) -> Result<()> {
     let importer = match command {
@@ -53,7 +51,7 @@ async fn export(client: &Client, request: v1::ExportRoomRequest, path: &Path) ->
     }
     ensure!(!path.exists(), "{} exists: remove it, or name another file", path.display());
     let cannot_write = || format!("cannot write {}", path.display());
-    let mut restarts = 0..RESTARTS;
+    let mut restarts = 0..conclave_archives::EXPORT_RESTARTS;
     loop {
         let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path)).with_context(cannot_write)?;
         match download(client, request.clone(), &mut file).await {

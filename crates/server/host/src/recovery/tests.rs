@@ -134,3 +134,18 @@ fn recovery_that_crashed_after_any_write_keeps_hosts_out_and_can_be_repeated() {
         assert!(survivor.create_room(MISSING).1.0 > NOW.0, "the name of a lost room repeats revisions");
     }
 }
+
+#[test]
+fn new_cluster_regroups_like_the_former_one_unless_that_is_paused() {
+    for is_paused in [false, true] {
+        let mut former = table();
+        former.grouping.regroups = true;
+        let survivor = Survivor::of(&former);
+        let mut recovery = survivor.plan().unwrap();
+        if is_paused {
+            recovery.pause_regrouping();
+        }
+        recovery.run("b:1".into(), String::new()).unwrap();
+        assert_eq!(recovery::newest_table(&*survivor.engine).unwrap().unwrap().grouping.regroups, !is_paused);
+    }
+}

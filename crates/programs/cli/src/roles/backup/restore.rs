@@ -44,7 +44,7 @@ pub async fn cluster(arguments: &RestoreArgs) -> Result<()> {
         eprintln!("notice: starting anew, because the unfinished restore has another backup, address or object store");
         restore.delete_objects(cluster).await;
     }
-    let filled = unless_stopped(&stop, Box::pin(fill(&mut scratch, &restore, &config))).await;
+    let filled = unless_stopped(&stop, Box::pin(fill(&mut scratch, &restore, &config, Life::Lasting))).await;
     let losses = filled.context("the restore is unfinished, and goes on when you run the command again")?;
     scratch.publish(&config.data)?;
     let cluster = scratch.cluster();
@@ -85,8 +85,16 @@ pub fn token_of(backup: &Manifest, tokens: Vec<ClusterToken>) -> Result<ClusterT
     checked.reduce(Result::or).context("the cluster token is missing")?
 }
 
+/// The time for which a restored cluster runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Life {
+    Lasting,
+    /// It serves one copy. A single host would merge its groups, and each merge ends the exports of the moved shards.
+    Temporary,
+}
+
 /// Makes the data folder of the only host of a new cluster, and returns what the backup has lost.
-pub async fn fill(scratch: &mut Scratch, restore: &Restore, config: &HostConfig) -> Result<Vec<Loss>> {
+pub async fn fill(scratch: &mut Scratch, restore: &Restore, config: &HostConfig, life: Life) -> Result<Vec<Loss>> {
     let address = config.own_address().to_string();
     let token = &config.cluster.token;
     let folder = match scratch.stage() {
@@ -100,11 +108,11 @@ pub async fn fill(scratch: &mut Scratch, restore: &Restore, config: &HostConfig)
         _ => crate::verbs::recover::open_store(&folder).context("empty --data to start anew")?,
     };
     let losses = restore.load(engine.clone(), scratch).await?;
-    Recovery::plan(folder, engine, SystemClock::new().wall())?.run_as(
-        scratch.cluster(),
-        address,
-        config.zone.clone(),
-    )?;
+    let mut recovery = Recovery::plan(folder, engine, SystemClock::new().wall())?;
+    if life == Life::Temporary {
+        recovery.pause_regrouping();
+    }
+    recovery.run_as(scratch.cluster(), address, config.zone.clone())?;
     Ok(losses)
 }
 

@@ -20,7 +20,7 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::restore::{fill, token_of, unless_stopped};
+use super::restore::{Life, fill, token_of, unless_stopped};
 use super::{Connection, lines_of, open, report, stop_on_signal};
 use crate::config::{HostConfig, load_host, options, read_token_file};
 use crate::flags::HostFlags;
@@ -112,7 +112,7 @@ pub async fn serve<T>(
     let served = Box::pin(async {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let config = temporary_host(&scratch.data(), &listener, token)?;
-        let losses = unless_stopped(stop, Box::pin(fill(&mut scratch, restore, &config))).await?;
+        let losses = unless_stopped(stop, Box::pin(fill(&mut scratch, restore, &config, Life::Temporary))).await?;
         let address = config.own_address().to_string();
         let HostConfig { cluster, log_bounds, zone, data, .. } = config;
         let folder = DataFolder::open_existing_node_folder(data, &cluster.token)?;
