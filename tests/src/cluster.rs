@@ -28,9 +28,9 @@ use crate::process::{Launch, Process};
 pub const CLUSTER_TOKEN: &str = "a-cluster-token-for-tests-only";
 
 /// Environment variable that switches the balancing of leaders off, for tests in which leaders must stay where they
-/// are. A binary of Conclave 0.1.0 rejects this variable.
+/// are.
 pub const STABLE_LEADERS: (&str, &str) = ("CONCLAVE_CLUSTER_BALANCE_LEADERS_AFTER", "off");
-/// Founds a cluster like one that was upgraded, but has not regrouped.
+/// Gives each shard a group of its own, as releases before 0.4.0 did.
 pub const GROUP_PER_SHARD: (&str, &str) = ("CONCLAVE_CLUSTER_GROUPS_PER_HOST", "per-shard");
 /// Makes the number of groups independent of the number of cores.
 pub const GROUP_PER_HOST: (&str, &str) = (GROUP_PER_SHARD.0, "1");

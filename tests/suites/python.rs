@@ -18,7 +18,7 @@ macro_rules! files {
         const NAMES: &[&str] = &[$(stringify!($name)),*];
         $(#[test]
         fn $name() {
-            run(stringify!($name));
+            run_file(concat!("test_", stringify!($name), ".py"));
         })*
     };
 }
@@ -53,8 +53,9 @@ fn every_file_is_listed() -> Result<()> {
     Ok(())
 }
 
-fn run(name: &str) {
-    let file = folder().join(format!("test_{name}.py"));
+/// Runs a file below `tests/python`.
+pub fn run_file(path: &str) {
+    let file = folder().join(path);
     let within = Duration::from_secs(small_or_full(300, 700));
     match std::env::var("CONCLAVE_PYTHON_LIBRARY").context("pytest is not installed (cargo xtask test does)") {
         Ok(packages) => enclosed(&[Need::Isolation], within, || pytest(format!("{packages}/venv/bin/python3"), &file)),

@@ -1,10 +1,7 @@
-//! Tests rolling upgrades from a released version to the current one, without disruption to clients.
-//!
-//! `cargo xtask test` runs them with release 0.2.0, and `cargo xtask upgrade` with any release.
+//! Tests rolling upgrades from the previous release to the current one, without disruption to clients.
 
 mod commit;
 mod every_method;
-mod large_items;
 mod many_clients;
 mod messages;
 mod mixed;
@@ -16,8 +13,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::{Client, ClientError};
-use conclave_proto::v1::{DescribeDocumentRequest, ErrorReason, PushUpdateRequest};
-use conclave_tests::cluster::{GROUP_PER_HOST, NodeConfig};
+use conclave_proto::v1::{DescribeDocumentRequest, PushUpdateRequest};
+use conclave_tests::cluster::{GROUP_PER_HOST, GROUP_PER_SHARD, NodeConfig};
 use conclave_tests::evidence::Evidence;
 use conclave_tests::faults::run_test_on_custom_cluster;
 use conclave_tests::node::{report_skipped, test_name};
@@ -41,17 +38,16 @@ const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 /// Time for which the cluster runs under load at each upgrade step, counted from when all replicas have caught up.
 const MIXED_FOR: Duration = Duration::from_secs(5);
 const THREAD: &str = "rooms/forum/documents/thread";
-/// Nesting depth of the test document. Version 0.1.0 stores a document of any depth, but cannot read one that is nested
-/// deeper than 256 levels.
+/// Nesting depth of the test document. It is above the 256 levels at which a recursive reader would give up.
 const REPLIES: u64 = 300;
 
 #[test]
-fn a_cluster_is_upgraded_host_by_host_and_regrouped_under_load() {
+fn a_cluster_is_upgraded_host_by_host_and_regroups_by_itself_under_load() {
     run_on_released_version(upgrade);
 }
 
 #[test]
-fn a_document_too_deep_for_the_first_release_opens_after_upgrade() {
+fn a_deeply_nested_document_opens_after_upgrade() {
     run_on_released_version(check_deep_document_opens_after_upgrade);
 }
 
@@ -66,8 +62,11 @@ fn two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones() {
 }
 
 #[test]
-fn hosts_that_were_rolled_back_deliver_large_items() {
-    run_on_mixed_versions(1, large_items::roll_back);
+fn all_four_roles_are_upgraded_under_load_without_a_failed_call() {
+    match Release::from_environment() {
+        Ok(_) => crate::python::run_file("upgrade/test_all_roles.py"),
+        Err(lack) => report_skipped(&test_name(), &lack),
+    }
 }
 
 #[test]
@@ -91,9 +90,8 @@ struct Release {
 
 impl Release {
     fn from_environment() -> Result<Release> {
-        let variable = |name| std::env::var(name).context("no released version is built (cargo xtask test does)");
-        let binary = std::path::absolute(variable("CONCLAVE_RELEASED_BIN")?)?;
-        Ok(Release { binary, level: FeatureLevel(variable("CONCLAVE_RELEASED_LEVEL")?.parse()?) })
+        let binary = std::env::var("CONCLAVE_RELEASED_BIN").context("no release is built (cargo xtask test does)")?;
+        Ok(Release { binary: std::path::absolute(binary)?, level: FeatureLevel::OLDEST_PEER })
     }
 }
 
@@ -112,7 +110,10 @@ fn run_on_mixed_versions(old: usize, test: impl AsyncFnOnce(&mut Site, &Release,
     let layout = Layout::plain(HOSTS, SHARDS);
     let site = || {
         Site::start_with_host_configs(layout, |host, place| {
-            Ok(NodeConfig { binary: (host < old).then(|| released.binary.clone()), ..place })
+            let mut config = NodeConfig { binary: (host < old).then(|| released.binary.clone()), ..place };
+            // Like a cluster from before groups. `many_clients` and the test of all roles start with shared groups.
+            config.environment.push((GROUP_PER_SHARD.0.into(), GROUP_PER_SHARD.1.into()));
+            Ok(config)
         })
     };
     run_test_on_custom_cluster(layout, site, async |site| {
@@ -135,11 +136,10 @@ async fn upgrade(site: &mut Site, released: &Release) -> Result<()> {
         ensure!(level(site).await? == released.level, "some hosts are old, and what they do not know is in use");
         // This sleep lets the mixed cluster serve for a while. It does not wait for a condition.
         tokio::time::sleep(MIXED_FOR).await;
-        regrouping::check_refusal(site.cluster()).await?;
+        ensure!(site.cluster().reassignments().await? == 0, "the cluster regroups beside old hosts");
         site.cluster_mut().set_host_environment(host, GROUP_PER_HOST.0, Some(GROUP_PER_HOST.1));
         site.cluster_mut().upgrade_host(host).await?;
     }
-    site.wait_until_replicated(REPLICATED_WITHIN).await.context("with new hosts alone")?;
     site.cluster().wait_for_latest_feature_level().await?;
     regrouping::regroup(site.cluster_mut(), old_client).await.context("regrouping")?;
     state::check_state_works(&client, "rooms/before").await.context("state after the upgrade")?;
@@ -154,20 +154,18 @@ async fn upgrade(site: &mut Site, released: &Release) -> Result<()> {
     Ok(())
 }
 
-async fn check_deep_document_opens_after_upgrade(site: &mut Site, released: &Release) -> Result<()> {
+async fn check_deep_document_opens_after_upgrade(site: &mut Site, _: &Release) -> Result<()> {
     let client = site.cluster().client_with_room("writer", "forum").await?;
     for clock in 0..REPLIES {
         push(&client, reply(clock)).await?;
-    }
-    if released.level == FeatureLevel::FIRST {
-        let refusal = describe(&client).await.err().context("the released version reads the thread")?;
-        ensure!(refusal.reason == Some(ErrorReason::Internal), "the released version answers: {refusal}");
     }
 
     for host in 0..HOSTS {
         site.cluster_mut().upgrade_host(host).await?;
         site.wait_until_replicated(REPLICATED_WITHIN).await?;
     }
+    site.cluster().wait_for_latest_feature_level().await?;
+    ensure!(!site.cluster().table().await?.grouping.regroups, "a cluster that is set to per-shard regroups");
     let json = eventually("the thread", async || Ok(describe(&client).await?)).await?;
     let depth = json.matches('[').count() as u64;
     ensure!(depth == REPLIES + 1, "the root type and {REPLIES} replies are read as {depth} arrays");

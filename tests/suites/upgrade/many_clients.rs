@@ -9,9 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
-use conclave_cluster::MOVES_FEATURE_LEVEL;
-use conclave_tests::claims::says;
-use conclave_tests::cluster::{self, CLUSTER_TOKEN, Cluster, NodeConfig};
+use conclave_tests::cluster::{self, NodeConfig};
 use conclave_tests::faults::run_test_on_custom_cluster;
 use conclave_tests::many_clients::{GATEWAYS, ManyClients};
 use conclave_tests::node::{Kit, report_skipped, test_name};
@@ -81,9 +79,6 @@ impl<'a> Rollout<'a> {
     async fn run_upgrade_rollback_upgrade_sequence(&mut self, released: &Release, current: &Path) -> Result<()> {
         self.replace_hosts(&[0, 1], current).await.context("the first upgrade")?;
         self.replace_gateways(current).await.context("the first upgrade")?;
-        if released.level < MOVES_FEATURE_LEVEL {
-            check_drain_is_refused(self.site.cluster())?;
-        }
         ensure!(level(self.site).await? == released.level, "the level has risen beside an old host");
 
         self.replace_gateways(&released.binary).await.context("the rollback")?;
@@ -121,13 +116,4 @@ impl<'a> Rollout<'a> {
         ensure!(panics.is_empty(), "{panics:?}");
         Ok(())
     }
-}
-
-/// Checks that `conclave node drain` fails while the cluster is below the feature level of moves, and that the error
-/// names the feature level as the reason.
-fn check_drain_is_refused(cluster: &Cluster) -> Result<()> {
-    let (hosts, node) = (cluster.host_addresses().join(","), cluster.host_address(0));
-    let arguments = ["node", "drain", node, "--no-wait", "--hosts", &hosts, "--cluster-token", CLUSTER_TOKEN];
-    let refusal = cluster.run(&arguments).err().context("a host is drained beside an old host")?;
-    says(&refusal.to_string(), &["feature level"])
 }

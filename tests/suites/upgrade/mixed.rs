@@ -2,7 +2,7 @@
 //! Each host leads one room, and clients use each room through both an old and a new gateway.
 
 use anyhow::{Context, Result, ensure};
-use conclave_client::{Client, ClientError, EventStream, Session, StreamRequest, ToolCall};
+use conclave_client::{Client, ClientError, EventStream, Session, StreamRequest};
 use conclave_proto::methods::{Call, METHODS};
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_tests::cluster::Cluster;
@@ -24,7 +24,6 @@ pub async fn serve(site: &mut Site, released: &Release, old: usize) -> Result<()
     let mut old_hosts: Vec<&str> = (0..old).map(|host| cluster.host_address(host)).collect();
     old_hosts.sort_unstable();
     let old_hosts = old_hosts.join(",");
-    let has_state = released.level >= v1::WatchEntriesRequest::METHOD.feature_level;
 
     for leader in 0..HOSTS {
         // Make the host a leader if it leads no shard. On a busy machine, a host can start too late to win any of the
@@ -37,23 +36,16 @@ pub async fn serve(site: &mut Site, released: &Release, old: usize) -> Result<()
             let room = room_name_led_by_host(cluster, leader, gateway).await?;
             let served = every_method::call_all_released_methods(client, &room).await;
             served.with_context(|| format!("host {leader} leads, {old} hosts are old, the gateway is {gateway}"))?;
-            if has_state {
-                let room = room_name_led_by_host(cluster, leader, &format!("state-{gateway}")).await?;
-                client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
-                state::check_state_works(client, &room).await.context(room.clone())?;
-                commit::check_commit_works(client, &room).await.context(room)?;
-            }
+            let room = room_name_led_by_host(cluster, leader, &format!("state-{gateway}")).await?;
+            client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
+            state::check_state_works(client, &room).await.context(room.clone())?;
+            commit::check_commit_works(client, &room).await.context(room)?;
         }
         let room = room_name_led_by_host(cluster, leader, "refusing").await?;
         new_client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
         let mut refusals = call_methods_added_after_release(&new_client, &room, released.level).await;
         refusals.extend(try_newly_added_streaming_methods(&new_client, &room, released.level).await);
-        let pool = v1::ConsumePoolRequest { name: "pools/jobs".into(), ..Default::default() };
-        refusals.push(("ConsumePool", new_client.stream(pool).await.err().map(ClientError::from)));
         refusals.extend(send_frames_old_release_lacks(&new_client, &room, released.level).await?);
-        if released.level < v1::RegisterToolkitRequest::METHOD.feature_level {
-            refusals.extend(try_tools(&new_client, &room).await?);
-        }
         for method in METHODS.iter().filter(|method| method.feature_level > released.level) {
             ensure!(refusals.iter().any(|(name, _)| *name == method.name), "{} was not tried", method.name);
         }
@@ -66,9 +58,6 @@ pub async fn serve(site: &mut Site, released: &Release, old: usize) -> Result<()
                 .await?
                 .into_iter()
                 .try_for_each(|refusal| check(refusal, ""))?;
-            if !has_state {
-                check(try_subscribing_to_state(&old_client, &room).await?, "")?;
-            }
         }
     }
     // Check that every follower, old or new, has applied all entries, and that none has stopped.
@@ -158,26 +147,6 @@ conclave_proto::for_each_stream!(streams);
 
 async fn open_stream<R: StreamRequest>(client: &Client, request: R) -> Refusal {
     (R::METHOD.name, EventStream::open(client, request).await.err())
-}
-
-/// Tries to stream a tool's output and the cluster's status, and to offer and call a tool on a session.
-async fn try_tools(client: &Client, room: &str) -> Result<[Refusal; 4]> {
-    let session = Session::open(client, room).await?;
-    let stream = v1::StreamToolRequest { parent: room.to_owned(), ..Default::default() };
-    Ok([
-        ("StreamTool", client.stream_tool(stream).await.err()),
-        ("WatchCluster", client.watch_cluster().await.err()),
-        ("RegisterToolkit", session.offer(v1::Toolkit { name: "kit".into(), ..Default::default() }).await.err()),
-        ("GetToolkit", session.call_tool(ToolCall::new("kit", "tool"), v1::CallItem::default()).await.err()),
-    ])
-}
-
-/// Tries to subscribe to a room's key-value state in a session. Returns the error paired with the method name
-/// `WatchEntries`, because a host refuses this subscription with the same error as a `WatchEntries` call.
-async fn try_subscribing_to_state(client: &Client, room: &str) -> Result<Refusal> {
-    let session = Session::open(client, room).await?;
-    let subscribe = v1::Subscribe { resource: format!("{room}/state"), ..Default::default() };
-    Ok((v1::WatchEntriesRequest::METHOD.name, session.subscribe(subscribe).await.err()))
 }
 
 macro_rules! frames {

@@ -1,8 +1,7 @@
-//! Regroups an upgraded cluster while hosts are killed. The full form also grows it to six hosts and shrinks it again.
+//! Follows an upgraded cluster that regroups while hosts are killed. The full form also grows it to six hosts and shrinks it again.
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
-use conclave_tests::claims::says;
 use conclave_tests::cluster::Cluster;
 use conclave_tests::ledger::Ledger;
 use conclave_tests::scale::small_or_full;
@@ -11,17 +10,10 @@ use serde_json::Value;
 
 use super::{HOSTS, ROOMS, SHARDS};
 
-pub async fn check_refusal(cluster: &Cluster) -> Result<()> {
-    let refusal = cluster.run_as_operator(&["regroup", "start"]).await.err().context("old hosts regroup")?;
-    says(&refusal.to_string(), &["all hosts must be upgraded first"])
-}
-
-/// `old_client` uses a gateway of the released version, which knows no groups.
+/// `old_client` uses a gateway of the released version.
 pub async fn regroup(cluster: &mut Cluster, old_client: Client) -> Result<()> {
-    let mut ledger = Ledger::open(old_client, ROOMS).await?;
-    ensure!(settled_groups(cluster).await? == usize::from(SHARDS), "the cluster has regrouped unasked");
-    cluster.run_as_operator(&["regroup", "start"]).await?;
     kill_at_next_reassignment(cluster, 0, 0).await?;
+    let mut ledger = Ledger::open(old_client, ROOMS).await?;
     let repository = cluster.folder().join("backups").display().to_string();
     cluster.run_as_operator(&["backup", "create", "--repository", &repository, "--verify", "100"]).await?;
     ensure!(settled_groups(cluster).await? == HOSTS, "three hosts need three groups");

@@ -26,7 +26,7 @@ pub use ids::{
     RoomNumber, RoomUid, SessionId, ShardId, Slot,
 };
 pub use job::{JobAttempt, JobId};
-pub use level::FeatureLevel;
+pub use level::{FeatureLevel, OldPeer};
 pub use names::{
     DocumentPath, EntryKey, FilePath, KeyPrefix, NameError, ParticipantName, ProjectId, QueueName, RoomName, StreamPath,
 };

@@ -23,7 +23,7 @@ const SILENT_AFTER_MS: u64 = 45_000;
 pub struct Survey {
     pub time_ms: u64,
     pub reports: Reports,
-    /// Lacks the hosts that are too old to report their load.
+    /// Lacks the hosts that did not report their load.
     pub loads: BTreeMap<NodeUuid, ExchangeLoadResponse>,
     pub failures: BTreeMap<NodeUuid, String>,
 }

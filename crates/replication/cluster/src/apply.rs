@@ -99,7 +99,10 @@ pub fn apply(table: Option<&ClusterTable>, command: &MetaCommand) -> Result<Appl
             next.projects.insert(project.clone());
         }
         MetaCommand::CreateTokenKey { key } => create_token_key(&mut next, key)?,
-        MetaCommand::RaiseFeatureLevel { level, asked } => raise_feature_level(&mut next, *level, *asked)?,
+        MetaCommand::RaiseFeatureLevel { level, asked, starts_regrouping } => {
+            raise_feature_level(&mut next, *level, *asked)?;
+            next.grouping.regroups |= *starts_regrouping && next.feature_level > table.feature_level;
+        }
         MetaCommand::ChangeAccess(change) => access::apply(&mut next, change)?,
         MetaCommand::SetNodeState { node, state } => node_state::set(&mut next, *node, *state)?,
         MetaCommand::ChangePlacement(change) => moves::change_placement(&mut next, change)?,
@@ -129,7 +132,6 @@ fn found(bootstrap: &Bootstrap) -> Result<ClusterTable, MetaRefusal> {
         revision: TableRevision(1),
         replication: bootstrap.replication,
         secret: bootstrap.secret.clone(),
-        // Only founders that all support shared groups found a cluster that regroups.
         feature_level: if grouping.regroups { GROUPS_FEATURE_LEVEL } else { FeatureLevel::FIRST },
         next_replica,
         nodes,
@@ -195,7 +197,7 @@ fn raise_feature_level(table: &mut ClusterTable, level: FeatureLevel, asked: Tab
 
 /// Fails if the cluster's feature level is too low for moving replicas between hosts. Below that level, some hosts may
 /// run a version that cannot move replicas.
-pub(crate) fn require_replica_move_support(table: &ClusterTable) -> Result<(), TableError> {
+fn require_replica_move_support(table: &ClusterTable) -> Result<(), TableError> {
     match table.feature_level >= MOVES_FEATURE_LEVEL {
         true => Ok(()),
         false => Err(TableError::new("feature_level", "must be at least 2 to move replicas: upgrade all hosts first")),
@@ -247,7 +249,11 @@ pub(crate) mod tests {
             MetaCommand::ActivateGroup { group: ShardId(3).single_group() },
             MetaCommand::CreateProject { project: "other".parse().unwrap() },
             MetaCommand::CreateTokenKey { key },
-            MetaCommand::RaiseFeatureLevel { level: FeatureLevel(2), asked: TableRevision(5) },
+            MetaCommand::RaiseFeatureLevel {
+                level: FeatureLevel(2),
+                asked: TableRevision(5),
+                starts_regrouping: false,
+            },
             MetaCommand::SetNodeState { node: NodeUuid([1; 16]), state: NodeState::Draining },
             MetaCommand::ChangePlacement(Box::new(crate::command::ChangePlacement {
                 decided_at: TableRevision(7),
@@ -289,7 +295,11 @@ pub(crate) mod tests {
         assert_eq!(table.grouping[3].state, GroupState::Active);
         assert_eq!(table.token_keys.len(), 2);
         assert_eq!(table.feature_level, FeatureLevel(2));
-        let lower = MetaCommand::RaiseFeatureLevel { level: FeatureLevel::FIRST, asked: table.revision };
+        let lower = MetaCommand::RaiseFeatureLevel {
+            level: FeatureLevel::FIRST,
+            asked: table.revision,
+            starts_regrouping: false,
+        };
         assert_eq!(apply(Some(&table), &lower), Ok(Applied::Unchanged), "it never falls");
     }
 
@@ -298,7 +308,7 @@ pub(crate) mod tests {
         let table = founded();
         let (node, address, zone) = (NodeUuid([4; 16]), "host-4:7000".into(), "b".into());
         let joined = changed(Some(&table), &MetaCommand::RegisterNode { node, address, zone, store: 1 });
-        let raise = |asked| MetaCommand::RaiseFeatureLevel { level: FeatureLevel(2), asked };
+        let raise = |asked| MetaCommand::RaiseFeatureLevel { level: FeatureLevel(2), asked, starts_regrouping: false };
         assert_eq!(apply(Some(&joined), &raise(table.revision)), Err(MetaRefusal::TableChanged));
         assert_eq!(changed(Some(&joined), &raise(joined.revision)).feature_level, FeatureLevel(2));
     }

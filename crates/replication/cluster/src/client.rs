@@ -8,14 +8,13 @@ use conclave_proto::internal::v1 as wire;
 use conclave_proto::internal::v1::admin_service_client::AdminServiceClient;
 use conclave_proto::internal::v1::meta_service_client::MetaServiceClient;
 use conclave_transport::PeerProcess;
-use conclave_types::{ClusterUuid, FeatureLevel, NodeUuid, ReplicaId, ShardId};
+use conclave_types::{ClusterUuid, FeatureLevel, NodeUuid, OldPeer, ReplicaId, ShardId};
 use tokio::time::{Instant, sleep};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
 use crate::command::MetaCommand;
-use crate::feature_level::understood;
 use crate::machine::MetaOutcome;
 use crate::proof;
 use crate::starts::StartRecord;
@@ -53,6 +52,9 @@ pub enum MetaClientError {
     /// Never try again.
     #[error("{address} has another cluster token")]
     Token { address: String },
+    /// Try again once the host is upgraded.
+    #[error("{address} is too old: {OldPeer}")]
+    TooOld { address: String },
     /// Never try again.
     #[error("the cluster table refuses the command: {reason}")]
     Refused { reason: String },
@@ -73,8 +75,7 @@ pub(crate) struct ProbedHostInfo {
     pub cluster: Option<ClusterUuid>,
     pub knows_caller: bool,
     pub understands: FeatureLevel,
-    /// `None` from versions up to 0.2.0.
-    pub starts: Option<StartRecord>,
+    pub starts: StartRecord,
 }
 
 #[derive(Clone)]
@@ -168,20 +169,16 @@ impl MetaClient {
 
     /// Reads the cluster table with all committed changes. Fails unless the host leads the metadata group.
     pub async fn read_table(&self, address: &str) -> Result<ClusterTable, MetaClientError> {
-        let too_old = || failure(address, &Status::unimplemented("the host is too old to confirm its table"));
-        self.read_table_if_supported(address).await?.ok_or_else(too_old)
+        let request = self.request(wire::ReadTableRequest {}, Some(CALL_TIMEOUT));
+        let answer = self.dial(address).await?.read_table(request).await.map_err(|status| failure(address, &status))?;
+        ClusterTable::from_wire(answer.into_inner().table.unwrap_or_default())
+            .map_err(|error| MetaClientError::Refused { reason: error.to_string() })
     }
 
-    /// Like [`Self::read_table`], but returns `None` if the host's release lacks the call.
-    pub(crate) async fn read_table_if_supported(&self, address: &str) -> Result<Option<ClusterTable>, MetaClientError> {
-        let request = self.request(wire::ReadTableRequest {}, Some(CALL_TIMEOUT));
-        let answer = match self.dial(address).await?.read_table(request).await {
-            Err(status) if status.code() == Code::Unimplemented => return Ok(None),
-            answer => answer.map_err(|status| failure(address, &status))?,
-        };
-        ClusterTable::from_wire(answer.into_inner().table.unwrap_or_default())
-            .map(Some)
-            .map_err(|error| MetaClientError::Refused { reason: error.to_string() })
+    /// Fails if the host does not answer, or is too old for this node.
+    pub async fn check_release(&self, address: &str) -> Result<(), MetaClientError> {
+        let report = self.watch_leaders(address).await?.message().await.map_err(|status| failure(address, &status))?;
+        report.map_or(Ok(()), |report| level_of_host(address, report.feature_level).map(drop))
     }
 
     /// Fetches the status of a host and of its replicas.
@@ -237,6 +234,7 @@ impl MetaClient {
         if !self.token.is_valid_proof(&answer.proof, Purpose::Probe, &[&nonce, &node.0, &answer.initial_hosts_hash]) {
             return Err(MetaClientError::Token { address: address.into() });
         }
+        let understands = level_of_host(address, answer.feature_level)?;
         let cluster = match answer.cluster_uuid.as_ref() {
             [] => None,
             bytes => Some(ClusterUuid(uuid("cluster_uuid", bytes).map_err(|error| unreachable(error.to_string()))?)),
@@ -249,11 +247,8 @@ impl MetaClient {
             hosts_hash: Some(answer.initial_hosts_hash).filter(|hash| !hash.is_empty()),
             cluster,
             knows_caller: answer.knows_caller,
-            understands: understood(answer.feature_level),
-            starts: answer
-                .starts
-                .map(StartRecord::from_wire)
-                .transpose()
+            understands,
+            starts: StartRecord::from_wire(answer.starts.unwrap_or_default())
                 .map_err(|error| unreachable(error.to_string()))?,
         })
     }
@@ -263,7 +258,8 @@ impl MetaClient {
         address: &str,
         known: TableRevision,
     ) -> Result<tonic::Streaming<wire::WatchTableResponse>, MetaClientError> {
-        let request = self.request(wire::WatchTableRequest { known_revision: known.0 }, None);
+        let request = wire::WatchTableRequest { known_revision: known.0, feature_level: Some(FeatureLevel::LATEST.0) };
+        let request = self.request(request, None);
         let stream = self.dial(address).await?.watch_table(request).await;
         Ok(stream.map_err(|status| failure(address, &status))?.into_inner())
     }
@@ -309,6 +305,12 @@ impl MetaClient {
             .map_err(|_| unreachable(format!("no answer in {limit:?}")))?
             .map_err(|error| unreachable(format_with_causes(&error)))
     }
+}
+
+/// Converts the feature level that a host reports, unless that host is too old for this node.
+pub(crate) fn level_of_host(address: &str, reported: u32) -> Result<FeatureLevel, MetaClientError> {
+    let level = FeatureLevel(reported);
+    level.check_peer().map(|()| level).map_err(|OldPeer| MetaClientError::TooOld { address: address.into() })
 }
 
 /// Converts a gRPC status to a client error.

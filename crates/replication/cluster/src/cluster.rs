@@ -27,6 +27,7 @@ use crate::apply::MetaRefusal;
 use crate::balance::{BalanceOptions, Controller};
 use crate::client::{MetaClient, MetaClientError};
 use crate::command::MetaCommand;
+use crate::feature_level::Groups;
 use crate::founding::{Founder, FoundingError, FoundingOptions};
 use crate::identity::store::FIRST_STORE;
 use crate::identity::{DataFolder, FolderError, Origin};
@@ -91,6 +92,9 @@ pub enum ClusterError {
     Removed(MetaRefusal),
     #[error(transparent)]
     Copy(#[from] CopyError),
+    /// All other hosts that answer are too old for this one.
+    #[error(transparent)]
+    OldPeers(MetaClientError),
     #[error("the cluster does not take this host in: {0}")]
     Register(MetaClientError),
     #[error(
@@ -179,8 +183,9 @@ impl Cluster {
         cluster.spawn_peer_check(raft.clone(), failed.clone());
         let (endpoint, client) = (cluster.endpoint.clone(), cluster.client.clone());
         let controller = Controller::new(options.balance.clone(), options.founding.replication, client.clone());
-        let keeper =
-            meta_replica::Keeper { endpoint, client, controller, store: folder.store(), raft, engine, table: tables };
+        let groups = options.founding.groups_per_host.map_or(Groups::PerShard, |_| Groups::Shared);
+        let store = folder.store();
+        let keeper = meta_replica::Keeper { endpoint, client, controller, groups, store, raft, engine, table: tables };
         cluster.tasks.spawn(async move {
             if let Err(reason) = keeper.run().await {
                 tracing::error!(%reason, "this host's replica of the metadata group cannot be opened or erased");

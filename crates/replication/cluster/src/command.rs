@@ -44,6 +44,8 @@ pub enum MetaCommand {
         /// Revision of the cluster table when the proposer asked the hosts for their feature levels. The command is
         /// refused if the table has changed since, because a new host may have joined.
         asked: TableRevision,
+        /// True if regrouping starts together with the new level.
+        starts_regrouping: bool,
     },
     ChangeAccess(Box<ChangeAccess>),
     /// Sets a node's state. `Draining` moves all replicas off the node, `Gone` removes a node that holds no replicas,

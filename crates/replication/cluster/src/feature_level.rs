@@ -20,17 +20,31 @@ use crate::table::{ClusterTable, Node, NodeState};
 
 /// Delay before asking the hosts for their feature levels again, if a host runs an older version or did not answer.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// The level with which an upgraded cluster starts to regroup by itself.
+const REGROUPING_LEVEL: FeatureLevel = FeatureLevel(5);
+
+/// The kind of groups that this host's options ask for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Groups {
+    Shared,
+    PerShard,
+}
 
 /// Keeps trying to raise the cluster's feature level to the highest level that this software version supports. Acts
 /// only while this host leads the metadata group.
-pub(crate) async fn keep_raising_feature_level(endpoint: &MetaEndpoint, client: &MetaClient, group: Group) {
+pub(crate) async fn keep_raising_feature_level(
+    endpoint: &MetaEndpoint,
+    client: &MetaClient,
+    group: Group,
+    groups: Groups,
+) {
     let (mut leadership, mut tables) = (group.leadership(), endpoint.table.clone());
     loop {
         let leads = matches!(*leadership.borrow_and_update(), Leadership::Leader { .. });
         let table = tables.borrow_and_update().clone();
         let outdated = table.filter(|table| leads && table.feature_level < FeatureLevel::LATEST);
         if let Some(table) = &outdated {
-            raise(endpoint, client, table).await;
+            raise(endpoint, client, table, groups).await;
         }
         tokio::select! {
             changed = leadership.changed() => if changed.is_err() { return },
@@ -40,7 +54,7 @@ pub(crate) async fn keep_raising_feature_level(endpoint: &MetaEndpoint, client: 
     }
 }
 
-async fn raise(endpoint: &MetaEndpoint, client: &MetaClient, table: &ClusterTable) {
+async fn raise(endpoint: &MetaEndpoint, client: &MetaClient, table: &ClusterTable, groups: Groups) {
     let others = table.nodes.values().filter(|node| node.node != endpoint.node && node.state != NodeState::Gone);
     let answers =
         join_all(others.map(async |node| (node, client.probe(&node.address, endpoint.node).await.ok()))).await;
@@ -48,13 +62,20 @@ async fn raise(endpoint: &MetaEndpoint, client: &MetaClient, table: &ClusterTabl
     if level <= table.feature_level {
         return;
     }
-    match endpoint.commit(&MetaCommand::RaiseFeatureLevel { level, asked: table.revision }).await {
+    let starts_regrouping = starts_regrouping(table, level, groups);
+    match endpoint.commit(&MetaCommand::RaiseFeatureLevel { level, asked: table.revision, starts_regrouping }).await {
         Ok(_) => tracing::info!(%level, "all hosts understand a higher feature level, and use it from now on"),
         // The command is refused if the cluster table changed while the hosts were being asked for their feature
         // levels. That change also wakes this function's caller, which asks the hosts again.
         Err(CommitError::Refused(reason)) => tracing::debug!(%reason, "the feature level is not raised yet"),
         Err(reason) => tracing::info!(%reason, "the feature level could not be raised yet"),
     }
+}
+
+/// True if the cluster starts to regroup when it reaches `level`. That happens once, so a later pause lasts.
+fn starts_regrouping(table: &ClusterTable, level: FeatureLevel, groups: Groups) -> bool {
+    let reaches_level = table.feature_level < REGROUPING_LEVEL && level >= REGROUPING_LEVEL;
+    reaches_level && groups == Groups::Shared && table.grouping.created_groups == 0
 }
 
 /// Returns the highest feature level that all hosts support. A host that did not answer is assumed to support only the
@@ -68,20 +89,16 @@ fn level_supported_by_all(answers: &[(&Node, Option<ProbedHostInfo>)]) -> Featur
     understood.min().unwrap_or(FeatureLevel::LATEST).min(FeatureLevel::LATEST)
 }
 
-/// Converts the number that a host reports into its feature level. A host on version 0.1.0 omits the field, so the
-/// number is 0, which is treated as the lowest level.
-pub(crate) fn understood(said: u32) -> FeatureLevel {
-    FeatureLevel(said).max(FeatureLevel::FIRST)
-}
-
-/// Returns an error message if `command` registers a host whose software is too old to apply the cluster's log entries.
-/// The host that receives the registration must make this check. The registering host cannot be relied on, because
-/// version 0.1.0 does not compare its feature level with the cluster's.
-pub(crate) fn refusal_if_registering_host_is_too_old(
+/// Returns an error message if the proposer of `command` is too old for this host, or if it is a host that registers
+/// and could not apply the cluster's log entries.
+pub(crate) fn refusal_of_proposer(
     table: Option<&ClusterTable>,
     command: &MetaCommand,
     understood: FeatureLevel,
 ) -> Option<String> {
+    if let Err(refusal) = understood.check_peer() {
+        return Some(refusal.to_string());
+    }
     let MetaCommand::RegisterNode { node, .. } = command else { return None };
     let used = table.map(|table| table.feature_level).filter(|used| *used > understood)?;
     Some(format!(
@@ -107,7 +124,7 @@ mod tests {
             cluster: None,
             knows_caller: true,
             understands: FeatureLevel(understands),
-            starts: None,
+            starts: crate::starts::StartRecord::started(None, 1, 1, "host-1:7000".into()),
         })
     }
 
@@ -115,17 +132,37 @@ mod tests {
     fn old_host_cannot_register_after_the_feature_level_is_raised() {
         let (address, zone) = ("host-4:7000".into(), String::new());
         let register = MetaCommand::RegisterNode { node: NodeUuid([4; 16]), address, zone, store: 1 };
-        let mut table = sample();
-        assert_eq!(refusal_if_registering_host_is_too_old(Some(&table), &register, understood(0)), None);
-        table.feature_level = FeatureLevel(2);
-        assert!(refusal_if_registering_host_is_too_old(Some(&table), &register, understood(0)).is_some());
-        assert_eq!(refusal_if_registering_host_is_too_old(Some(&table), &register, understood(2)), None);
+        let (previous, latest) = (FeatureLevel::OLDEST_PEER, FeatureLevel::LATEST);
+        let mut table = ClusterTable { feature_level: previous, ..sample() };
+        assert_eq!(refusal_of_proposer(Some(&table), &register, previous), None);
+        table.feature_level = latest;
+        assert!(refusal_of_proposer(Some(&table), &register, previous).is_some());
+        assert_eq!(refusal_of_proposer(Some(&table), &register, latest), None);
+    }
+
+    #[test]
+    fn only_the_previous_release_may_propose_beside_this_one() {
+        let table = ClusterTable { feature_level: FeatureLevel::LATEST, ..sample() };
         let project = MetaCommand::CreateProject { project: "other".parse().unwrap() };
-        assert_eq!(
-            refusal_if_registering_host_is_too_old(Some(&table), &project, understood(0)),
-            None,
-            "as an old command line does"
-        );
+        let refusal = |level| refusal_of_proposer(Some(&table), &project, FeatureLevel(level));
+        assert_eq!(refusal(FeatureLevel::LATEST.0 - 1), None);
+        for level in 0..FeatureLevel::LATEST.0 - 1 {
+            assert!(refusal(level).unwrap().contains("to 0.4.0 first, or stop all nodes"), "{level}");
+        }
+    }
+
+    #[test]
+    fn regrouping_starts_once_and_only_where_no_operator_has_decided_against_it() {
+        let starts = |from, to, created_groups, grouping| {
+            let mut table = ClusterTable { feature_level: FeatureLevel(from), ..sample() };
+            table.grouping.created_groups = created_groups;
+            starts_regrouping(&table, FeatureLevel(to), grouping)
+        };
+        assert!(starts(1, 5, 0, Groups::Shared) && starts(4, 5, 0, Groups::Shared));
+        assert!(!starts(3, 4, 0, Groups::Shared), "a host of 0.4.0 would ignore the field");
+        assert!(!starts(4, 5, 3, Groups::Shared), "it has regrouped before, so it was paused");
+        assert!(!starts(5, 6, 0, Groups::Shared), "it was paused after the upgrade");
+        assert!(!starts(4, 5, 0, Groups::PerShard));
     }
 
     #[test]

@@ -26,7 +26,6 @@ use futures::future::join_all;
 use tokio::time::sleep;
 
 use crate::TableWatch;
-use crate::apply::GROUPS_FEATURE_LEVEL;
 use crate::client::{MetaClient, MetaClientError, ProbedHostInfo};
 use crate::command::{Bootstrap, MetaCommand};
 use crate::identity::metadata_host_count;
@@ -187,7 +186,13 @@ impl Founder {
     /// Returns the probe responses of all initial hosts in list order, or `None` if any host is unreachable.
     async fn probe_all_initial_hosts(&self) -> Result<Option<Vec<ProbedHostInfo>>, FoundingError> {
         let later_hosts = self.join.iter().map(|host| self.client.probe(host, self.endpoint.node));
-        for answer in join_all(later_hosts).await.into_iter().flatten() {
+        for answer in join_all(later_hosts).await {
+            let answer = match answer {
+                Ok(answer) => answer,
+                // The host may belong to a cluster, which this one must join.
+                Err(MetaClientError::TooOld { .. }) => return Ok(None),
+                Err(_) => continue,
+            };
             if let Some(cluster) = answer.cluster.filter(|_| !answer.knows_caller) {
                 return Err(FoundingError::Stranger { address: answer.address, cluster });
             }
@@ -253,8 +258,7 @@ impl Founder {
             .collect();
         let replication = self.options.replication.min(nodes.len());
         let shards = self.options.shard_count;
-        let is_supported = answers.iter().all(|answer| answer.understands >= GROUPS_FEATURE_LEVEL);
-        let per_host = self.options.groups_per_host.filter(|_| is_supported);
+        let per_host = self.options.groups_per_host;
         let count = per_host.map_or(shards, |per_host| (usize::from(per_host) * nodes.len()).min(shards.into()) as u16);
         let groups = plan::plan_groups(&nodes, count, replication)?;
         Ok(Bootstrap {

@@ -69,6 +69,7 @@ pub(crate) struct Keeper {
     pub endpoint: Arc<MetaEndpoint>,
     pub client: MetaClient,
     pub controller: Controller,
+    pub groups: feature_level::Groups,
     pub store: u32,
     pub raft: Arc<RaftNode>,
     pub engine: Arc<dyn Engine>,
@@ -115,7 +116,7 @@ impl Keeper {
     async fn run_metadata_leader_tasks(&self, group: &Group) {
         tokio::join!(
             keep_membership_in_sync(group.clone(), self.endpoint.table.clone()),
-            feature_level::keep_raising_feature_level(&self.endpoint, &self.client, group.clone()),
+            feature_level::keep_raising_feature_level(&self.endpoint, &self.client, group.clone(), self.groups),
             self.controller.run(&self.endpoint, group),
         );
         std::future::pending().await

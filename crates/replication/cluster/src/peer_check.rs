@@ -20,14 +20,14 @@ use conclave_network::WarningRateLimiter;
 use conclave_raft::RaftNode;
 use conclave_storage::Engine;
 use conclave_transport::{PeerGate, PeerProcess};
-use conclave_types::{ClusterUuid, NodeUuid};
+use conclave_types::{ClusterUuid, NodeUuid, OldPeer};
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::client::{MetaClient, ProbedHostInfo};
+use crate::client::{MetaClient, MetaClientError, ProbedHostInfo};
 use crate::cluster::StartError;
 use crate::identity::{DataFolder, FolderError};
 use crate::starts::StartRecord;
@@ -59,8 +59,8 @@ pub enum CopyError {
 pub(crate) enum VisitError {
     #[error("no host of this cluster answers at the address")]
     Silent,
-    #[error("the host's version keeps no record of its starts")]
-    NoRecord,
+    #[error(transparent)]
+    TooOld(OldPeer),
     #[error("the host has met a state of this node that this data folder lacks")]
     KnowsAnotherCopy,
     #[error(transparent)]
@@ -137,16 +137,12 @@ impl PeerCheck {
         if store < listed.store || store == listed.store && address == listed.address {
             return Ok(());
         }
-        let is_original = |answer: Option<&StartRecord>| match answer {
-            Some(record) => record.address != address || record.store != store,
-            // A host of an earlier version could be the registering host itself, under another name.
-            None => node == self.own.node,
-        };
+        let is_original = |record: &StartRecord| record.address != address || record.store != store;
         let original = self.check_no_original_runs(node, BTreeSet::from([listed.address]), is_original);
         let (original, visited) = tokio::join!(original, self.visit(address, None));
         original?;
         match visited {
-            Ok(_) | Err(VisitError::Silent | VisitError::NoRecord) => Ok(()),
+            Ok(_) | Err(VisitError::Silent) => Ok(()),
             Err(refusal) => Err(refusal),
         }
     }
@@ -157,7 +153,7 @@ impl PeerCheck {
         let visited = Box::pin(self.probe_and_admit(address, announcement)).await;
         if let Err(refusal) = &visited {
             self.known.lock().note_unreached(address);
-            if matches!(refusal, VisitError::Copy(_) | VisitError::KnowsAnotherCopy) && self.warnings.allows_warning() {
+            if *refusal != VisitError::Silent && self.warnings.allows_warning() {
                 tracing::warn!(address, %refusal, "refused a peer");
             }
         }
@@ -172,22 +168,22 @@ impl PeerCheck {
         address: &str,
         announcement: Option<&PeerProcess>,
     ) -> Result<StartRecord, VisitError> {
-        let mut answer = self.probe(address, announcement).await.ok_or(VisitError::Silent)?;
-        let advertised = answer.starts.as_ref().map_or(address, |record| &record.address).to_owned();
+        let mut answer = self.probe(address, announcement).await?;
+        let advertised = answer.starts.address.clone();
         if advertised != address {
-            answer = self.probe(&advertised, announcement).await.ok_or(VisitError::Silent)?;
+            answer = self.probe(&advertised, announcement).await?;
         }
         let node = answer.node;
         if node == self.own.node {
             return self.known.lock().meet_own_node(&advertised, answer.starts);
         }
-        let record = answer.starts.ok_or(VisitError::NoRecord)?;
+        let record = answer.starts;
         if record.address != advertised {
             return Err(VisitError::Silent);
         }
         let table = self.table();
         let earlier = self.known.lock().earlier_addresses(node, &record, table.as_deref());
-        let is_original = |other: Option<&StartRecord>| other.is_none_or(|other| other.address != advertised);
+        let is_original = |other: &StartRecord| other.address != advertised;
         self.check_no_original_runs(node, earlier, is_original).await?;
         self.known.lock().meet(node, &record, table.as_deref())?;
         Ok(record)
@@ -199,21 +195,25 @@ impl PeerCheck {
         &self,
         node: NodeUuid,
         addresses: BTreeSet<String>,
-        is_original: impl Fn(Option<&StartRecord>) -> bool,
+        is_original: impl Fn(&StartRecord) -> bool,
     ) -> Result<(), CopyError> {
         let answers = join_all(addresses.iter().map(|address| self.probe(address, None))).await;
-        match answers.into_iter().flatten().find(|answer| answer.node == node && is_original(answer.starts.as_ref())) {
+        match answers.into_iter().flatten().find(|answer| answer.node == node && is_original(&answer.starts)) {
             Some(original) => Err(CopyError::OriginalRuns { node, address: original.address }),
             None => Ok(()),
         }
     }
 
     /// Returns the answer of the host at `address`, unless that host belongs to another cluster.
-    async fn probe(&self, address: &str, announcement: Option<&PeerProcess>) -> Option<ProbedHostInfo> {
+    async fn probe(&self, address: &str, announcement: Option<&PeerProcess>) -> Result<ProbedHostInfo, VisitError> {
         let probe = self.client.probe_announcing(address, self.own.node, announcement);
-        let answer = timeout(PROBE_TIMEOUT, probe).await.ok()?.ok()?;
+        let answer = match timeout(PROBE_TIMEOUT, probe).await {
+            Ok(Ok(answer)) => answer,
+            Ok(Err(MetaClientError::TooOld { .. })) => return Err(VisitError::TooOld(OldPeer)),
+            Ok(Err(_)) | Err(_) => return Err(VisitError::Silent),
+        };
         let ours = self.cluster.or_else(|| Some(self.table()?.cluster));
-        ours.zip(answer.cluster).is_none_or(|(ours, theirs)| ours == theirs).then_some(answer)
+        ours.zip(answer.cluster).is_none_or(|(ours, theirs)| ours == theirs).then_some(answer).ok_or(VisitError::Silent)
     }
 
     fn table(&self) -> Option<Arc<ClusterTable>> {

@@ -19,10 +19,9 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
 use crate::TableWatch;
-use crate::apply::require_replica_move_support;
 use crate::client::LEADER_KEY;
 use crate::command::MetaCommand;
-use crate::feature_level::{refusal_if_registering_host_is_too_old, understood};
+use crate::feature_level::refusal_of_proposer;
 use crate::leaders::{LeaderHint, LeaderHints};
 use crate::machine::{MetaOutcome, MetaReply};
 use crate::peer_check::{PeerCheck, VisitError};
@@ -138,7 +137,11 @@ impl MetaService for MetaEndpoint {
         request: Request<WatchTableRequest>,
     ) -> Result<Response<Self::WatchTableStream>, Status> {
         proof::check_in_force(&self.token, self.table.borrow().as_deref(), request.metadata())?;
-        let known = TableRevision(request.into_inner().known_revision);
+        let WatchTableRequest { known_revision, feature_level } = request.into_inner();
+        if let Some(Err(refusal)) = feature_level.map(|level| FeatureLevel(level).check_peer()) {
+            return Err(Status::failed_precondition(refusal.to_string()));
+        }
+        let known = TableRevision(known_revision);
         // If the table changes several times while a response is being sent, send only the newest revision next. The
         // client needs no intermediate revisions.
         let tables = stream::unfold((self.table.clone(), known), |(mut watch, known)| async move {
@@ -188,22 +191,7 @@ impl MetaService for MetaEndpoint {
         {
             return Err(Status::unavailable(format!("it belongs to another cluster, {}", table.cluster)));
         }
-        // If the cluster's feature level is too low, some replicas may run an older version that does not know these
-        // commands. Such a replica would stop when it finds one in the log. So refuse the commands here, before they
-        // reach the log, and not when they are applied.
-        if matches!(command, MetaCommand::SetNodeState { .. } | MetaCommand::ChangePlacement(_))
-            && let Some(Err(refusal)) = table.as_deref().map(require_replica_move_support)
-        {
-            return Err(Status::failed_precondition(refusal.to_string()));
-        }
-        if matches!(command, MetaCommand::ChangeToken(_) | MetaCommand::RevokeGenerations { .. })
-            && let Some(Err(refusal)) = table.as_deref().map(crate::token_history::require_support)
-        {
-            return Err(Status::failed_precondition(refusal.to_string()));
-        }
-        if let Some(reason) =
-            refusal_if_registering_host_is_too_old(table.as_deref(), &command, understood(feature_level))
-        {
+        if let Some(reason) = refusal_of_proposer(table.as_deref(), &command, FeatureLevel(feature_level)) {
             return Err(Status::failed_precondition(reason));
         }
         if let MetaCommand::RegisterNode { node, address, store, .. } = &command {

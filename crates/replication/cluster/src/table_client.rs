@@ -350,9 +350,11 @@ impl Follower {
     fn log_stream_end(&self, address: &str, ended: Result<(), MetaClientError>) {
         match ended {
             // Retrying does not fix these errors: an operator must act.
-            Err(error @ (MetaClientError::Token { .. } | MetaClientError::Refused { .. }))
-                if self.stream_warnings.allows_warning() =>
-            {
+            Err(
+                error @ (MetaClientError::Token { .. }
+                | MetaClientError::TooOld { .. }
+                | MetaClientError::Refused { .. }),
+            ) if self.stream_warnings.allows_warning() => {
                 tracing::warn!(address, %error, "cannot stream updates from a host");
             }
             Err(error) => tracing::debug!(address, %error, "a host is unreachable"),

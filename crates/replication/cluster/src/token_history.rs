@@ -79,7 +79,7 @@ impl TokenChange {
     }
 }
 
-pub(crate) fn require_support(table: &ClusterTable) -> Result<(), TableError> {
+fn require_support(table: &ClusterTable) -> Result<(), TableError> {
     if table.feature_level < FeatureLevel(3) {
         return Err(TableError::new("feature_level", "must be at least 3 to change the cluster token"));
     }

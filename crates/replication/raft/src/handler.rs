@@ -139,7 +139,7 @@ impl Replica {
 
     async fn answer_vote(&self, body: Bytes) -> Result<Bytes, PeerError> {
         let vote = self.own_vote();
-        let mut request = wire::vote_request_from_wire(decode(body)?, vote)?;
+        let mut request = wire::vote_request_from_wire(decode(body)?)?;
         if !self.has_leader() {
             // openraft overlooks its endless lease only for a transfer. It still compares votes and logs.
             request.leadership_transfer_from = Some(vote);
@@ -151,7 +151,7 @@ impl Replica {
     /// Answers without openraft, which would refuse because of its lease. A pre-vote changes nothing.
     async fn answer_pre_vote(&self, body: Bytes) -> Result<Bytes, PeerError> {
         let vote = self.own_vote();
-        let request = wire::vote_request_from_wire(decode(body)?, vote)?;
+        let request = wire::vote_request_from_wire(decode(body)?)?;
         let (_, last) = self.log.bounds();
         let would_vote = !self.has_leader() && request.last_log_id >= last && request.vote >= vote;
         let response = VoteResponse::new(vote, last, would_vote && self.is_running());

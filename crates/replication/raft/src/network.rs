@@ -184,7 +184,7 @@ impl Peer {
                 host = self.address.address,
                 index,
                 "a follower has lost log entries that it acknowledged, as after a reset of its disk: its host is told \
-                 to stop and rebuild its store; if it runs version 0.2.0 or older, restart it with an empty data folder"
+                 to stop and rebuild its store"
             );
         }
         Err(CallError::LostEntry { index })

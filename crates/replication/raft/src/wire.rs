@@ -178,26 +178,13 @@ pub(crate) fn vote_request_to_wire(request: &VoteRequest<Raft>) -> proto::RaftVo
     proto::RaftVoteRequest {
         vote: Some(vote_to_wire(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id_to_wire),
-        leadership_transfer: request.leadership_transfer_from.is_some(),
         transfer_from: request.leadership_transfer_from.as_ref().map(vote_to_wire),
     }
 }
 
-/// Decodes a request for a vote. `own` is the vote of the replica that received the request.
-pub(crate) fn vote_request_from_wire(
-    request: proto::RaftVoteRequest,
-    own: Vote,
-) -> Result<VoteRequest<Raft>, WireError> {
+pub(crate) fn vote_request_from_wire(request: proto::RaftVoteRequest) -> Result<VoteRequest<Raft>, WireError> {
     let vote = vote_from_wire(request.vote)?;
-    let leadership_transfer_from = match request.transfer_from {
-        Some(from) => Some(vote_from_wire(Some(from))?),
-        // A candidate of version 0.1.0 does not say which leader asked it to take over. That leader led the term just
-        // before the candidate's. If this replica is in that term, assume that it was this replica's leader.
-        None if request.leadership_transfer && vote.leader_id.term.checked_sub(1) == Some(own.leader_id.term) => {
-            Some(own)
-        }
-        None => None,
-    };
+    let leadership_transfer_from = request.transfer_from.map(|from| vote_from_wire(Some(from))).transpose()?;
     Ok(VoteRequest { vote, last_log_id: request.last.map(log_id_from_wire).transpose()?, leadership_transfer_from })
 }
 
@@ -274,19 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn vote_request_of_a_transfer_names_the_old_leader_and_sets_the_flag_that_version_0_1_0_reads() {
-        let message = vote_request_to_wire(&transfer_request());
-        assert!(message.leadership_transfer);
-        assert_eq!(vote_request_from_wire(message, Vote::new_committed(5, 3)), Ok(transfer_request()));
-    }
-
-    #[test]
-    fn transfer_of_version_0_1_0_overrides_only_the_lease_of_the_term_before_it() {
-        let old = proto::RaftVoteRequest { transfer_from: None, ..vote_request_to_wire(&transfer_request()) };
-        let from = |message, own| vote_request_from_wire(message, own).unwrap().leadership_transfer_from;
-        let (before, newer) = (Vote::new_committed(5, 1), Vote::new_committed(6, 1));
-        assert_eq!(from(old, before), Some(before));
-        assert_eq!(from(old, newer), None);
-        assert_eq!(from(proto::RaftVoteRequest { leadership_transfer: false, ..old }, before), None);
+    fn vote_request_of_a_transfer_names_the_old_leader() {
+        assert_eq!(vote_request_from_wire(vote_request_to_wire(&transfer_request())), Ok(transfer_request()));
     }
 }

@@ -360,9 +360,7 @@ impl Engine for RocksEngine {
 }
 
 impl Drop for RocksEngine {
-    /// Flushes the memtables and leaves an empty WAL, so that the node can safely be downgraded to Conclave 0.1.0. That
-    /// version replays the whole WAL at startup, including flushed records. Replaying those records could bring back
-    /// old keys in a range that ingested SST files have since replaced.
+    /// Flushes the memtables and leaves an empty WAL, so that the next start has nothing to replay.
     fn drop(&mut self) {
         // Errors are ignored, because the next start recovers from the WAL.
         let _ = self.sync().and_then(|()| self.flush()).and_then(|()| self.wal.close());

@@ -99,7 +99,13 @@ impl LocalIdentity {
 
     /// Asks the gate about the sender of a valid hello. Returns a token that is cancelled when the stream must end.
     pub(crate) async fn admit(&self, node: NodeUuid, hello: &PeerHello) -> Result<CancellationToken, Status> {
-        let Some(gate) = self.gate.get().filter(|_| hello.start_id != 0) else { return Ok(CancellationToken::new()) };
+        let Some(gate) = self.gate.get() else { return Ok(CancellationToken::new()) };
+        match (hello.start_id, hello.cluster_uuid.is_empty()) {
+            // `conclave doctor` only tries the handshake.
+            (0, true) => return Ok(CancellationToken::new()),
+            (0, false) => return Err(Status::failed_precondition(conclave_types::OldPeer.to_string())),
+            _ => {}
+        }
         let address = &hello.address;
         let admitted = gate.admit(PeerProcess { node, start_id: hello.start_id, address: address.clone() }).await;
         admitted.map_err(|reason| Status::unavailable(format!("node {node} at {address} is not admitted: {reason}")))

@@ -15,8 +15,6 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
-use tonic::Code;
 use tonic::body::Body;
 
 use crate::frames::{Deframer, PREFIX_BYTES, framed};
@@ -39,8 +37,6 @@ const MAX_WRITE_BYTES: usize = 4 << 10;
 const MAX_WRITES: usize = 64;
 /// Number of writes that may wait for a stream. Further ones travel alone.
 const MAX_UNSENT: usize = 4_096;
-/// Time for which a host that does not know bundles gets none. It may be upgraded meanwhile.
-const UNSUPPORTED_FOR: Duration = Duration::from_secs(60);
 
 /// Receives the response of a write, or `None` if the write has not run and must be sent alone.
 type Waiter = oneshot::Sender<Option<Result<Bytes, Failed>>>;
@@ -54,7 +50,6 @@ pub struct Bundler {
     in_flight: AtomicUsize,
     /// The queue of the newest stream.
     queue: Mutex<Option<mpsc::Sender<Waiting>>>,
-    unsupported_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Debug)]
@@ -93,10 +88,7 @@ impl Write {
         let bundler = &self.0.bundler;
         let mut queue = bundler.queue.lock();
         queue.take_if(|queue| queue.is_closed());
-        if queue.is_none()
-            && bundler.in_flight.load(Ordering::Relaxed) >= BUSY_WRITES
-            && bundler.unsupported_at.lock().is_none_or(|at| at.elapsed() >= UNSUPPORTED_FOR)
-        {
+        if queue.is_none() && bundler.in_flight.load(Ordering::Relaxed) >= BUSY_WRITES {
             let (sender, writes) = mpsc::channel(MAX_UNSENT);
             tokio::spawn(run_stream(self.0.clone(), Unsent { first: None, writes }));
             *queue = Some(sender);
@@ -161,20 +153,13 @@ async fn run_stream(host: Arc<HostConnections>, mut unsent: Unsent) {
     let ended = tokio::select! {
         biased;
         ended = exchange(&host, body, &unanswered) => ended,
-        () = send => Ok(Exchange::Ended),
+        () = send => Ok(()),
     };
-    let failure = match ended {
-        Ok(Exchange::Unsupported) => {
-            *host.bundler.unsupported_at.lock() = Some(Instant::now());
-            None
-        }
-        Ok(Exchange::Ended) => Some(Failure::Cut),
-        Err(failure) => Some(failure),
-    };
+    let failure = ended.err().unwrap_or(Failure::Cut);
     unsent.close().await;
     for waiter in unanswered.into_inner().into_values() {
         // The caller may have stopped waiting.
-        let _ = waiter.send(failure.clone().map(|failure| Err(failure.into())));
+        let _ = waiter.send(Some(Err(failure.clone().into())));
     }
 }
 
@@ -190,19 +175,9 @@ fn pack(writes: impl Iterator<Item = Waiting>) -> (CallBundleRequest, Vec<Waiter
     (bundle, waiters)
 }
 
-enum Exchange {
-    Ended,
-    /// The host is older than version 0.4.0, and has run none of the writes.
-    Unsupported,
-}
-
 /// Opens a stream, and passes on each answer that arrives.
-async fn exchange(host: &HostConnections, bundles: Body, unanswered: &Unanswered) -> Result<Exchange, Failure> {
+async fn exchange(host: &HostConnections, bundles: Body, unanswered: &Unanswered) -> Result<(), Failure> {
     let (response, _guard) = host.call(wire::request(PATH, bundles)).await?;
-    let is_unknown = wire::status_of(response.headers()).is_some_and(|status| status.code() == Code::Unimplemented);
-    if is_unknown || response.status() == http::StatusCode::NOT_FOUND {
-        return Ok(Exchange::Unsupported);
-    }
     let (mut body, mut deframer) = (response.into_body(), Deframer::new(MAX_ANSWER_BYTES));
     while let Read::Data(bytes) = wire::read(&mut body).await {
         let run = deframer.push(bytes).map_err(|_| Failure::Cut)?;
@@ -214,7 +189,7 @@ async fn exchange(host: &HostConnections, bundles: Body, unanswered: &Unanswered
             }
         }
     }
-    Ok(Exchange::Ended)
+    Ok(())
 }
 
 /// Returns once some writes are unanswered and no caller waits for any of them. Dropping the stream then cancels them on

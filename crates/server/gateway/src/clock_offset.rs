@@ -29,7 +29,7 @@ const WARN_ABOVE_MS: u64 = 3_000;
 pub struct ClockOffset(RwLock<Option<i64>>);
 
 impl ClockOffset {
-    /// Returns `None` if no host told its time, as in a cluster of version 0.2.0.
+    /// Returns `None` if no host told its time.
     pub fn ahead_ms(&self) -> Option<i64> {
         *self.0.read()
     }

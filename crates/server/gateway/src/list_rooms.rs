@@ -9,7 +9,7 @@ mod survey;
 
 use conclave_proto::page::RoomsPage;
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::{ErrorReason, ListRoomsRequest, ListRoomsResponse};
+use conclave_proto::v1::{ListRoomsRequest, ListRoomsResponse};
 use conclave_types::ShardId;
 use conclave_types::limits::{DEFAULT_PAGE_SIZE, MAX_PAGE_BYTES, MAX_PAGE_SIZE};
 use futures::future::join_all;
@@ -115,12 +115,5 @@ async fn list_shard(
     let shard = RoomsPage::from_page_token(token)?.shard;
     let request = ListRoomsRequest { page_size: wanted as u32, page_token: token.to_owned(), ..request.clone() };
     let answer = call.forward_read_of_project(shard, framed(&request)).await?;
-    let mut part = ListRoomsResponse::decode(answer.message()).map_err(|_| ApiError::internal("list rooms"))?;
-    // Hosts before version 0.3.0 ignore the filters.
-    part.rooms.retain(|room| request.selects(room));
-    if (request.with_summary || request.problems_only) && part.rooms.iter().any(|room| room.summary.is_none()) {
-        let error = ApiError::new(ErrorReason::NotYetAvailable, "summaries of rooms need version 0.3.0 on all hosts");
-        return Err(error.with("method", "ListRooms").with("feature_level", 3).with("old_hosts", "").into());
-    }
-    Ok(part)
+    Ok(ListRoomsResponse::decode(answer.message()).map_err(|_| ApiError::internal("list rooms"))?)
 }

@@ -35,7 +35,7 @@ pub const STREAM_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for one attempt to open a stream, so that a hung host cannot use up `STREAM_RETRY_TIMEOUT`. The timeout is
 /// still generous, because giving up on an attempt can interrupt a session. The host may commit the abandoned attempt
 /// to the Raft log after a retry has already succeeded. That ends the retry's stream, and the gateway must resume the
-/// session again. A host of version 0.1.0 ends the session with `SUPERSEDED` instead.
+/// session again.
 ///
 /// It does not apply to a leader that has announced itself. Such a leader is merely slow, or will be replaced.
 const STREAM_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);

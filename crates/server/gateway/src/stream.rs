@@ -63,9 +63,7 @@ use crate::wire::{self, Onward, Part};
 
 /// Retry delay suggested to a client whose stream was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_secs(1);
-/// Path of the internal method by which the gateway tells a host that a queue consumer has disconnected. Hosts of
-/// version 0.1.0 answer UNIMPLEMENTED. When a consumer's stream ends, those hosts do not know whether the consumer has
-/// crashed.
+/// Path of the internal method by which the gateway tells a host that a queue consumer has disconnected.
 const REPORT_DISCONNECT: &str = "/conclave.internal.v1.ConsumerService/ReportDisconnect";
 const CLIENT_GONE: &str = "the client has gone";
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use conclave_cluster::table_client::ForeignHost;
-use conclave_cluster::{ClusterTable, LeaderHints, TableClient};
+use conclave_cluster::{ClusterTable, LeaderHints, MetaClientError, TableClient};
 use futures::future::join_all;
 
 use crate::config::Address;
@@ -57,7 +57,7 @@ pub(super) async fn start_operator_client(flags: &OperatorFlags) -> Result<Opera
 pub(super) async fn table(client: &OperatorClient) -> Result<Arc<ClusterTable>> {
     let foreign = tokio::select! {
         foreign = tokio::time::timeout(ANSWER_WITHIN, client.foreign_hosts()) => foreign,
-        Some(failure) = diagnose_tls_failure(client) => bail!(failure),
+        Some(failure) = diagnose(client) => bail!(failure),
     };
     for host in
         foreign.context("no host answered with the cluster's table: are the hosts running, and are --hosts and the cluster token right?")?
@@ -67,13 +67,16 @@ pub(super) async fn table(client: &OperatorClient) -> Result<Arc<ClusterTable>> 
     client.table().borrow().clone().context("the table went away")
 }
 
-/// Checks whether a TLS problem keeps the cluster table from arriving. The check is needed because the client that
-/// fetches the table retries without reporting errors. Returns the TLS error if no host answers and at least one call
-/// fails because of TLS. In that case, waiting longer for the table would not help.
-async fn diagnose_tls_failure(client: &OperatorClient) -> Option<String> {
+/// Checks whether a TLS problem or an old release keeps the cluster table from arriving. The check is needed because the client that
+/// fetches the table retries without reporting errors. Returns the error if all calls fail, and at least one for such a
+/// reason. In that case, waiting longer for the table would not help.
+async fn diagnose(client: &OperatorClient) -> Option<String> {
     tokio::time::sleep(DIAGNOSE_AFTER).await;
     let meta_client = client.meta_client();
-    let answers = join_all(client.hosts.iter().map(|host| meta_client.host_status(host))).await;
-    let failures: Option<Vec<String>> = answers.into_iter().map(|answer| Some(answer.err()?.to_string())).collect();
-    failures?.into_iter().find(|failure| conclave_tls::is_tls_failure(failure))
+    let answers = join_all(client.hosts.iter().map(|host| meta_client.check_release(host))).await;
+    let failures: Option<Vec<_>> = answers.into_iter().map(Result::err).collect();
+    let is_lasting = |failure: &&MetaClientError| {
+        matches!(failure, MetaClientError::TooOld { .. }) || conclave_tls::is_tls_failure(&failure.to_string())
+    };
+    failures?.iter().find(is_lasting).map(ToString::to_string)
 }

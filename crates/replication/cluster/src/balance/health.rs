@@ -23,7 +23,7 @@ pub struct Health<'a> {
     /// The reported status of every running replica. The key needs no group, because replica ids are unique in the
     /// whole cluster.
     replicas: BTreeMap<ReplicaId, &'a ShardStatus>,
-    /// What hosts since version 0.4.0 also report of each replica.
+    /// The counters and sizes of each replica of a group of shards.
     groups: BTreeMap<ReplicaId, &'a GroupReport>,
 }
 

@@ -14,8 +14,7 @@ use crate::table::NodeState;
 /// concurrent transfers would make each pause longer.
 const MAX_TRANSFERS: usize = 4;
 
-/// A request to the host at `leader` to give up its leadership of a shard's group. Hosts up to version
-/// 0.3.0 know groups only by their shards.
+/// A request to the host at `leader` to give up its leadership of a shard's group.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Transfer {
     pub shard: ShardId,

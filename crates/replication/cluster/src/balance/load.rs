@@ -30,10 +30,8 @@ impl LoadMeter {
             return;
         }
         let counters = |(group, _)| {
-            let (leader, status) = health.leader(group)?;
-            // Hosts up to version 0.3.0 count no writes, but their entries hold few each.
-            let of_old_host = GroupReport { writes: status.applied_index?, ..GroupReport::default() };
-            Some((group, (leader.replica, health.report(leader).cloned().unwrap_or(of_old_host))))
+            let (leader, _) = health.leader(group)?;
+            Some((group, (leader.replica, health.report(leader)?.clone())))
         };
         let before = std::mem::replace(&mut self.at_begin, health.table.placements().filter_map(counters).collect());
         let crowded = std::mem::take(&mut self.crowded_windows);

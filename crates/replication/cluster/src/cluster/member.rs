@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use conclave_transport::PeerGate;
-use conclave_types::FeatureLevel;
+use conclave_types::{FeatureLevel, NodeUuid};
 use futures::future::join_all;
 use tokio::time::sleep;
 
@@ -32,28 +32,22 @@ impl Member {
     /// Does this host's background work as a cluster member: checks its cluster token and data folder, and keeps the
     /// host registered. Runs until the host can no longer take part in the cluster.
     pub async fn run(&self, folder: &DataFolder) -> Result<(), ClusterError> {
-        tokio::try_join!(
-            self.check_seeds_accept_cluster_token(),
-            self.check_folder_matches_cluster(folder),
-            self.keep_registered(folder)
-        )
-        .map(drop)
+        tokio::try_join!(self.check_seeds(), self.check_folder_matches_cluster(folder), self.keep_registered(folder))
+            .map(drop)
     }
 
-    /// Waits until this host has a cluster table. Fails if all seed hosts reject this host's cluster token before then.
-    async fn check_seeds_accept_cluster_token(&self) -> Result<(), ClusterError> {
+    /// Waits until this host has the table of a cluster without old hosts. Fails if all seed hosts reject this host's
+    /// cluster token before it has any table, or if the other hosts that answer are all too old.
+    async fn check_seeds(&self) -> Result<(), ClusterError> {
         let mut pause = Backoff::default();
         loop {
             pause.wait().await;
-            if self.endpoint.table.borrow().is_some() {
+            let level = self.endpoint.table.borrow().as_ref().map(|table| table.feature_level);
+            if level.is_some_and(|level| level.check_peer().is_ok()) {
                 return Ok(());
             }
             let answers = join_all(self.seeds.iter().map(|seed| self.client.probe(seed, self.endpoint.node))).await;
-            if answers.iter().all(|answer| matches!(answer, Err(MetaClientError::Token { .. })))
-                && let Some(Err(refused)) = answers.into_iter().next()
-            {
-                return Err(ClusterError::Register(refused));
-            }
+            check_answers(answers.into_iter().map(|answer| Ok(answer?.node)).collect(), self.endpoint.node, level)?;
         }
     }
 
@@ -131,7 +125,7 @@ impl Member {
 
     /// Registers this host's address with the cluster. Returns false if the caller should retry.
     async fn register(&self, table: &ClusterTable) -> Result<bool, ClusterError> {
-        // The leader checks this too, unless it is this host or runs an earlier version.
+        // The leader checks this too, unless it is this host.
         let checked = self.endpoint.peers.check_registration(self.endpoint.node, &self.options.advertise, self.store);
         if let Err(VisitError::Copy(copy)) = checked.await {
             return Err(copy.into());
@@ -179,5 +173,39 @@ impl Member {
             }
             None => Ok(false),
         }
+    }
+}
+
+/// Judges the seeds' answers to a probe. `level` is that of this host's table, if it has one.
+///
+/// An old host beside a current one is only refused, so that it cannot stop hosts that serve.
+fn check_answers(
+    answers: Vec<Result<NodeUuid, MetaClientError>>,
+    own: NodeUuid,
+    level: Option<FeatureLevel>,
+) -> Result<(), ClusterError> {
+    let has_peer = answers.iter().flatten().any(|node| *node != own);
+    let is_stranger =
+        level.is_none() && answers.iter().all(|answer| matches!(answer, Err(MetaClientError::Token { .. })));
+    answers.into_iter().try_for_each(|answer| match answer {
+        Err(error @ MetaClientError::Token { .. }) if is_stranger => Err(ClusterError::Register(error)),
+        Err(error @ MetaClientError::TooOld { .. }) if !has_peer => Err(ClusterError::OldPeers(error)),
+        _ => Ok(()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn host_stops_only_if_all_other_hosts_that_answer_are_too_old() {
+        let (own, peer) = (NodeUuid([1; 16]), NodeUuid([2; 16]));
+        let old = || Err(MetaClientError::TooOld { address: "old:1".into() });
+        let down = || Err(MetaClientError::Unreachable { address: "down:1".into(), reason: String::new() });
+        let check = |answers| check_answers(answers, own, Some(FeatureLevel(3))).map_err(|error| error.to_string());
+        assert!(check(vec![Ok(own), down(), old()]).unwrap_err().starts_with("old:1 is too old"));
+        assert_eq!(check(vec![Ok(own), Ok(peer), old()]), Ok(()));
+        assert_eq!(check(vec![Ok(own), down(), down()]), Ok(()));
     }
 }

@@ -47,8 +47,12 @@ impl MetaCommand {
             MetaCommand::CreateTokenKey { key } => {
                 Command::CreateTokenKey(wire::CreateTokenKey { token_key: Some(key.to_wire()) })
             }
-            MetaCommand::RaiseFeatureLevel { level, asked } => {
-                Command::RaiseFeatureLevel(wire::RaiseFeatureLevel { feature_level: level.0, table_revision: asked.0 })
+            MetaCommand::RaiseFeatureLevel { level, asked, starts_regrouping } => {
+                Command::RaiseFeatureLevel(wire::RaiseFeatureLevel {
+                    feature_level: level.0,
+                    table_revision: asked.0,
+                    starts_regrouping: *starts_regrouping,
+                })
             }
             MetaCommand::ChangeAccess(change) => Command::ChangeAccess(change.to_wire()),
             MetaCommand::SetNodeState { node, state } => Command::SetNodeState(wire::SetNodeState {
@@ -110,6 +114,7 @@ impl MetaCommand {
             Command::RaiseFeatureLevel(raise) => MetaCommand::RaiseFeatureLevel {
                 level: level(raise.feature_level)?,
                 asked: TableRevision(raise.table_revision),
+                starts_regrouping: raise.starts_regrouping,
             },
         })
     }
@@ -260,7 +265,7 @@ mod tests {
         assert_eq!(MetaCommand::decode(&[0xf2, 0x07, 0x00]).unwrap_err().field, "command");
         assert_eq!(MetaCommand::decode(&[0xff]).unwrap_err().field, "command");
         let level = FeatureLevel(FeatureLevel::LATEST.0 + 1);
-        let later = MetaCommand::RaiseFeatureLevel { level, asked: TableRevision(1) };
+        let later = MetaCommand::RaiseFeatureLevel { level, asked: TableRevision(1), starts_regrouping: false };
         assert_eq!(MetaCommand::decode(&later.encode()).unwrap_err().field, "feature_level");
     }
 }

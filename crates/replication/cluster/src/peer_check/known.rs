@@ -108,17 +108,17 @@ impl Known {
     }
 
     /// Handles an answer from `address` that carries this host's own node id.
-    pub fn meet_own_node(&mut self, address: &str, theirs: Option<StartRecord>) -> Result<StartRecord, VisitError> {
+    pub fn meet_own_node(&mut self, address: &str, theirs: StartRecord) -> Result<StartRecord, VisitError> {
         let copy = CopyError::OriginalRuns { node: self.node, address: self.record.address.clone() };
         if address != self.record.address {
             return Err(copy.into());
         }
-        let Some(own) = theirs.filter(|theirs| theirs.current.id == self.record.current.id) else {
+        if theirs.current.id != self.record.current.id {
             self.fail(copy.clone());
             return Err(copy.into());
-        };
+        }
         self.reached.insert(self.node, address.into());
-        Ok(own)
+        Ok(theirs)
     }
 
     /// Returns the other addresses at which the node must be silent before the process with `theirs` is admitted.

@@ -12,7 +12,7 @@ use conclave_transport::PeerProcess;
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{CopyError, PeerCheck, VisitError};
+use super::{CopyError, PeerCheck};
 
 /// Interval at which a store's age rises and each peer is visited. A snapshot of a running host is recognised once it
 /// is three intervals old: one for the age to rise, one for the visit, and one for the peer to save its record.
@@ -88,7 +88,6 @@ impl PeerCheck {
     async fn visit_and_choose_pause(&self, address: String, announcement: Option<&PeerProcess>) -> (String, Duration) {
         let pause = match self.visit(&address, announcement).await {
             Ok(theirs) if theirs.met.values().any(|met| met.start.id == self.own.start_id) => ROUND,
-            Err(VisitError::NoRecord) => ROUND,
             Ok(_) | Err(_) => RETRY_PAUSE,
         };
         (address, pause)

@@ -21,10 +21,8 @@ impl TableClient {
                 members.iter().chain(follower.seeds.iter().filter(|seed| !members.contains(seed))).map(|address| {
                     let table = &table;
                     Box::pin(async move {
-                        match follower.client.read_table_if_supported(address).await {
-                            Ok(Some(read)) if read.cluster == table.cluster => Ok(read.into()),
-                            // A member from before feature level 3 cannot confirm its table.
-                            Ok(None) if table.feature_level.0 < 3 => Ok(table.clone()),
+                        match follower.client.read_table(address).await {
+                            Ok(read) if read.cluster == table.cluster => Ok(read.into()),
                             _ => Err(()),
                         }
                     })

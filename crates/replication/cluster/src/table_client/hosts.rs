@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_proto::internal::v1::WatchLeadersResponse;
+use conclave_types::FeatureLevel;
 use futures::future::try_join;
 use tokio::time::timeout;
 use tokio_util::sync::DropGuard;
@@ -12,8 +13,7 @@ use tonic::Streaming;
 
 use super::majority::{Answer, Answers, ForeignHost};
 use super::{Follower, next_table};
-use crate::client::{Backoff, MetaClientError, failure};
-use crate::feature_level::understood;
+use crate::client::{Backoff, MetaClientError, failure, level_of_host};
 use crate::leaders::LeaderHint;
 use crate::table::{ClusterTable, TableRevision};
 
@@ -104,7 +104,9 @@ impl Follower {
     /// Records the host's tables until the client follows the host's cluster, and then receives its leader hints.
     async fn watch_host(&self, address: &str) -> Result<(), MetaClientError> {
         let tables = self.client.watch_table(address, TableRevision::default());
-        let (mut tables, leaders) = try_join(tables, self.client.watch_leaders(address)).await?;
+        let (mut tables, mut leaders) = try_join(tables, self.client.watch_leaders(address)).await?;
+        // The table of a host that is too old must not be followed, and only this stream has the host's level.
+        let Some(report) = next_report(address, &mut leaders).await? else { return Ok(()) };
         let Some(first) = next_table(address, &mut tables).await? else { return Ok(()) };
         let theirs = first.cluster;
         self.record_answer(address, Answer::Table(first));
@@ -126,7 +128,7 @@ impl Follower {
         tokio::select! {
             biased;
             _ = self.wait_for_cluster(|ours| ours != theirs) => Ok(()),
-            ended = self.receive_leader_hints(address, leaders) => ended,
+            ended = self.receive_leader_hints(address, report, leaders) => ended,
         }
     }
 
@@ -141,25 +143,28 @@ impl Follower {
     async fn receive_leader_hints(
         &self,
         address: &str,
+        first: Report,
         mut stream: Streaming<WatchLeadersResponse>,
     ) -> Result<(), MetaClientError> {
-        while let Some(response) = stream.message().await.map_err(|status| failure(address, &status))? {
-            let hints: Result<Vec<LeaderHint>, _> = response.leaders.into_iter().map(LeaderHint::from_wire).collect();
-            let hints = hints.map_err(|error| MetaClientError::Refused { reason: error.to_string() })?;
-            let level = understood(response.feature_level);
-            let mut reports = self.reports.lock();
-            self.leaders.send_if_modified(|known| {
-                let known = Arc::make_mut(known);
-                // While no host was connected, the cluster may have been restored, even if its table does not show it.
-                let was_cut_off = reports.is_empty() && known.iter().next().is_some();
-                if was_cut_off {
-                    known.begin_generation();
-                }
-                was_cut_off | known.record_host_feature_level(address, level) | known.merge(hints.iter().cloned())
-            });
-            reports.insert(address.to_owned(), hints);
+        self.record_report(address, first);
+        while let Some(report) = next_report(address, &mut stream).await? {
+            self.record_report(address, report);
         }
         Ok(())
+    }
+
+    fn record_report(&self, address: &str, Report { level, hints }: Report) {
+        let mut reports = self.reports.lock();
+        self.leaders.send_if_modified(|known| {
+            let known = Arc::make_mut(known);
+            // While no host was connected, the cluster may have been restored, even if its table does not show it.
+            let was_cut_off = reports.is_empty() && known.iter().next().is_some();
+            if was_cut_off {
+                known.begin_generation();
+            }
+            was_cut_off | known.record_host_feature_level(address, level) | known.merge(hints.iter().cloned())
+        });
+        reports.insert(address.to_owned(), hints);
     }
 
     /// Keeps only the hints that connected hosts report now. Earlier hints may have higher Raft terms.
@@ -171,4 +176,20 @@ impl Follower {
             known.merge(reports.values().flatten().cloned());
         });
     }
+}
+
+/// The highest feature level that a host supports, and the shards that it leads.
+struct Report {
+    level: FeatureLevel,
+    hints: Vec<LeaderHint>,
+}
+
+async fn next_report(
+    address: &str,
+    stream: &mut Streaming<WatchLeadersResponse>,
+) -> Result<Option<Report>, MetaClientError> {
+    let Some(response) = stream.message().await.map_err(|status| failure(address, &status))? else { return Ok(None) };
+    let level = level_of_host(address, response.feature_level)?;
+    let hints: Result<_, _> = response.leaders.into_iter().map(LeaderHint::from_wire).collect();
+    Ok(Some(Report { level, hints: hints.map_err(|error| MetaClientError::Refused { reason: error.to_string() })? }))
 }

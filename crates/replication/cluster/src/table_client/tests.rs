@@ -201,3 +201,15 @@ async fn client_follows_a_recovered_cluster_and_does_not_return_to_the_old_hosts
     hosts.stop(1);
     assert_table_stays(&client).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn hosts_that_are_too_old_are_followed_only_once_they_are_upgraded() {
+    let (hosts, table) = (Hosts::default(), table(7, "old"));
+    (1..=3).for_each(|host| hosts.start(host, Role::TooOld, &table));
+    let client = hosts.client(&[1, 2, 3]);
+    assert!(timeout(Duration::from_secs(60), first_table(&client)).await.is_err());
+    let refusal = hosts.meta_client().check_release(&address(1)).await.unwrap_err().to_string();
+    assert!(refusal.starts_with("host-1:7000 is too old") && refusal.contains("to 0.4.0 first"), "{refusal}");
+    (1..=3).for_each(|host| hosts.start(host, Role::Follower, &table));
+    assert_eq!(first_table(&client).await, table);
+}

@@ -90,7 +90,7 @@ async fn killed_leader_is_replaced_after_its_lease_expires_if_only_one_follower_
     let (leader, followers) = wait_for_leader_and_followers(&cluster).await;
     cluster.kill(leader).await;
     // Tell only one follower that the leader's process has ended. The other follower waits for the leader's lease to
-    // expire, just as a follower that runs Conclave 0.1.0 always does.
+    // expire.
     cluster.network.report_host_process_ended(followers[0], leader);
     cluster.propose("afterwards").await;
     assert!(followers.contains(&cluster.leader().await.0));

@@ -57,9 +57,8 @@ async fn each_write_travels_with_its_own_claims_and_gets_its_own_answer() {
 }
 
 #[tokio::test]
-async fn few_writes_and_writes_to_an_old_host_travel_alone() {
+async fn few_writes_travel_alone() {
     assert!(send(3, echo).await.iter().all(Option::is_none));
-    assert!(send(20, |_| wire::refused(&Status::unimplemented(""))).await.iter().all(Option::is_none));
 }
 
 #[tokio::test]

@@ -39,7 +39,7 @@ async fn list_rooms_returns_two_pages_if_two_shards_together_exceed_the_message_
 }
 
 #[tokio::test]
-async fn list_rooms_asks_shards_concurrently_and_filters_for_hosts_that_do_not() {
+async fn list_rooms_asks_shards_concurrently_and_passes_the_filter_on() {
     let mut host = ScriptedHost::start().await;
     let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;
     let mut rooms = RoomServiceClient::new(front.channel().await);
@@ -54,8 +54,7 @@ async fn list_rooms_asks_shards_concurrently_and_filters_for_hosts_that_do_not()
             let request = call.read::<ListRoomsRequest>().await;
             assert_eq!(request.name_prefix, "team-");
             let shard: u16 = request.page_token.parse().unwrap_or(0);
-            let rooms =
-                ["team", "other"].map(|name| Room { name: format!("rooms/{name}-{shard}"), ..Default::default() });
+            let rooms = ["team"].map(|name| Room { name: format!("rooms/{name}-{shard}"), ..Default::default() });
             let next_page_token = if shard < 3 { (shard + 1).to_string() } else { String::new() };
             call.send(&ListRoomsResponse { rooms: rooms.into(), next_page_token }).await;
             call.end(Status::ok("")).await;
@@ -65,20 +64,4 @@ async fn list_rooms_asks_shards_concurrently_and_filters_for_hosts_that_do_not()
     let names: Vec<_> = page.rooms.into_iter().map(|room| room.name).collect();
     assert_eq!(names, ["rooms/team-0", "rooms/team-1", "rooms/team-2", "rooms/team-3"]);
     assert_eq!(page.next_page_token, "");
-}
-
-#[tokio::test]
-async fn list_rooms_fails_if_a_host_ignores_the_filter_for_problems() {
-    let mut host = ScriptedHost::start().await;
-    let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;
-    let mut rooms = RoomServiceClient::new(front.channel().await);
-    let request = ListRoomsRequest { problems_only: true, ..Default::default() };
-    let listing = tokio::spawn(async move { rooms.list_rooms(request_with_valid_token(request)).await });
-    let mut call = host.call().await;
-    assert!(call.read::<ListRoomsRequest>().await.problems_only);
-    let room = Room { name: "rooms/lab".to_owned(), ..Default::default() };
-    call.send(&ListRoomsResponse { rooms: vec![room], next_page_token: String::new() }).await;
-    call.end(Status::ok("")).await;
-    let status = await_with_timeout(listing).await.unwrap().unwrap_err();
-    assert!(status.message().contains("0.3.0 on all hosts"), "{status}");
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use conclave_proto::internal::v1::{ExchangeLoadResponse, HeardGateway};
 use conclave_proto::v1::{ClusterGateway, HostDisk};
 use conclave_storage::Engine;
+use conclave_types::FeatureLevel;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -58,6 +59,12 @@ impl LoadExchange {
         if let Some(caller) =
             caller.filter(|caller| gateways.len() < MAX_GATEWAYS || gateways.contains_key(&caller.name))
         {
+            // Gateways before 0.4.0 state their release only here, so their other calls cannot be refused.
+            if let Some(Err(remedy)) = FeatureLevel::of_release(&caller.version).map(FeatureLevel::check_peer)
+                && !gateways.contains_key(&caller.name)
+            {
+                tracing::error!(gateway = caller.name, %remedy, "a gateway is too old, and must be stopped");
+            }
             gateways.insert(caller.name.clone(), (Instant::now(), caller));
         }
         let describe = |(heard, gateway): &(Instant, ClusterGateway)| HeardGateway {

@@ -72,7 +72,7 @@ pub static CLUSTER_GROUPS_PER_HOST: Spec = Spec {
     value_name: "COUNT",
     kind: Kind::IntegerOrText,
     meaning: "Number of Raft groups that the cluster aims at for each host: 1 to 4096, or auto for one per four cores. \
-              With per-shard, a new cluster has a group for each shard until `conclave regroup start`.",
+              With per-shard, a new or upgraded cluster keeps a group for each shard until `conclave regroup start`.",
     default: Some("auto"),
     example: "auto",
     since: "0.4.0",

@@ -1,4 +1,4 @@
-//! Encodes the grouping so that gateways up to version 0.3.0 still find a row for each shard.
+//! Encodes the grouping as a row for each shard, and a list of the shared groups.
 
 use std::collections::BTreeSet;
 
@@ -12,13 +12,7 @@ use crate::table::{ClusterTable, Replica, TableError};
 
 impl ClusterTable {
     pub(in crate::table) fn shard_rows_to_wire(&self) -> Vec<wire::Shard> {
-        let row = |(shard, placement): (ShardId, &Placement)| {
-            let (group, mut row) = (self.group_of(shard), placement.to_wire());
-            // Old gateways do not see the moves of shared groups, and the leaving replica may still lead.
-            row.replicas.extend(self.leaving_replica(group).filter(|_| group.is_shared()).map(Replica::to_wire));
-            row
-        };
-        self.shards().map(row).collect()
+        self.shards().map(|(_, placement)| placement.to_wire()).collect()
     }
 
     pub(in crate::table) fn grouping_to_wire(&self) -> Option<wire::Grouping> {

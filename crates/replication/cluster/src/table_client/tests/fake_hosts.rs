@@ -7,6 +7,7 @@ use std::sync::Arc;
 use conclave_network::{Connection, Dial, Dialing, Network};
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::internal::v1::meta_service_server::{MetaService, MetaServiceServer};
+use conclave_types::FeatureLevel;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use parking_lot::Mutex;
@@ -25,6 +26,8 @@ pub enum Role {
     /// Leads the metadata group, and shard 0 in this term.
     Leader(u64),
     Follower,
+    /// Runs a release before the previous one.
+    TooOld,
     /// Never accepts a connection.
     Hung,
 }
@@ -102,7 +105,8 @@ impl MetaService for Host {
     }
 
     async fn watch_leaders(&self, _: Request<wire::WatchLeadersRequest>) -> Reply<Self::WatchLeadersStream> {
-        let mut report = wire::WatchLeadersResponse::default();
+        let level = if matches!(self.role, Role::TooOld) { FeatureLevel(3) } else { FeatureLevel::OLDEST_PEER };
+        let mut report = wire::WatchLeadersResponse { feature_level: level.0, ..Default::default() };
         if let Role::Leader(term) = self.role {
             report.leaders.push(wire::ShardLeader { shard: 0, term, replica_id: 1, address: self.address.clone() });
         }
