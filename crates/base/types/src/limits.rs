@@ -199,16 +199,14 @@ pub const MAX_ROOM_KEY_LOOKUPS: usize = 512;
 pub const MAX_PROJECTS: usize = 10_000;
 /// Maximum number of API keys per project, not counting keys that were revoked or have expired.
 pub const MAX_API_KEYS: usize = 100;
-/// Limits per project: `MAX_REVOKED_TOKENS` for its revoked tokens, and `MAX_REVOKED_PARTICIPANTS` for its revoked
-/// participants.
-pub const MAX_REVOKED_TOKENS: usize = 2_000;
-pub const MAX_REVOKED_PARTICIPANTS: usize = 2_000;
+/// Maximum encoded size of one project's revocations, which every node keeps in memory. It is enough for a million names
+/// of 25 bytes. Revoking an API key always works.
+pub const MAX_REVOCATION_BYTES: usize = 32 << 20;
+/// Maximum number of rooms that a credential for several rooms can leave out, because its participant is revoked in
+/// them. Their names must fit the header with its claims.
+pub const MAX_EXCLUDED_ROOMS: usize = 64;
 /// Maximum number of a project's identity providers.
 pub const MAX_IDENTITY_PROVIDERS: usize = 8;
-/// Maximum encoded size of the revocations of all projects. Keys and identity providers may take three quarters of this
-/// size: in addition from feature level 3 on, and as a part of it at level 2. The limit exists because this data is
-/// part of the cluster table, which hosts send to gateways in one message.
-pub const MAX_ACCESS_BYTES: usize = 2 << 20;
 
 /// Maximum length of the name of a toolkit or tool, and of a call item's content type.
 pub const MAX_TOOL_NAME_BYTES: usize = 256;

@@ -2,47 +2,51 @@
 //! identity providers. It holds no secret.
 
 mod change;
+mod difference;
 pub(crate) mod generations;
+mod revocations;
+mod shared_space;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use conclave_proto::internal::v1::{self as wire, ApiKeyRecord};
 use conclave_proto::v1::{IdentityProvider, Quota};
-use conclave_types::{ProjectId, Timestamp};
+use conclave_types::{FeatureLevel, ProjectId, Timestamp};
 
 use crate::table::{TableError, wire::project};
 pub(crate) use change::apply;
 pub use change::{AccessRefusal, ChangeAccess};
+pub use revocations::{Revocation, Revocations};
+
+/// The level from which each project's access is stored by itself, and has limits of its own.
+pub(crate) const SEPARATE_ACCESS_LEVEL: FeatureLevel = FeatureLevel(5);
 
 /// The subject of the quota for a whole project.
 pub const PROJECT_QUOTA: &str = "project";
 
 /// The credentials and quotas of all projects. A project without any has no entry.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Access {
     projects: BTreeMap<ProjectId, Arc<ProjectAccess>>,
     /// The project of each key id. Computed from `projects`.
-    key_owners: BTreeMap<String, ProjectId>,
+    key_owners: Arc<BTreeMap<String, ProjectId>>,
     /// Maps an OIDC issuer and audience to the identity provider that has them, given as its project and its id.
     /// Computed from `projects`.
-    provider_owners: BTreeMap<(String, String), (ProjectId, String)>,
+    provider_owners: Arc<ProviderOwners>,
 }
 
-// The protobuf messages do not implement `Eq`, but they contain no floating-point numbers.
-impl Eq for Access {}
+type ProviderOwners = BTreeMap<(String, String), (ProjectId, String)>;
 
 /// The credentials of one project.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ProjectAccess {
     /// API keys by their ids, including keys that have recently stopped being valid.
     pub keys: BTreeMap<String, ApiKeyRecord>,
-    pub revoked_participants: BTreeSet<String>,
-    /// The expiry time of each revoked token, by token id.
-    pub revoked_tokens: BTreeMap<[u8; 16], Timestamp>,
+    pub revocations: Revocations,
     /// Identity providers by their ids.
     pub providers: BTreeMap<String, Arc<IdentityProvider>>,
     /// Quotas by their subjects.
@@ -51,20 +55,12 @@ pub struct ProjectAccess {
     pub deleting: bool,
     /// Start of the project's present life; 0 if that was before feature level 4.
     pub created: Timestamp,
-    /// The time of each revocation within a room, by participant and room. An empty name stands for all tokens.
-    pub room_revocations: BTreeMap<String, BTreeMap<String, Timestamp>>,
 }
 
-static EMPTY: ProjectAccess = ProjectAccess {
-    keys: BTreeMap::new(),
-    revoked_participants: BTreeSet::new(),
-    revoked_tokens: BTreeMap::new(),
-    providers: BTreeMap::new(),
-    quotas: BTreeMap::new(),
-    deleting: false,
-    created: Timestamp(0),
-    room_revocations: BTreeMap::new(),
-};
+// The protobuf messages do not implement `Eq`, but they contain no floating-point numbers.
+impl Eq for ProjectAccess {}
+
+static EMPTY: LazyLock<ProjectAccess> = LazyLock::new(ProjectAccess::default);
 
 /// Time for which a repeated request finds the key that it has created.
 const REQUEST_KEPT_MS: u64 = 10 * 60 * 1_000;
@@ -82,7 +78,7 @@ pub fn is_revoked_or_expired(key: &ApiKeyRecord, now: Timestamp) -> bool {
 impl Access {
     /// Returns a project's credentials; they are empty for an unknown project.
     pub fn of(&self, project: &ProjectId) -> &ProjectAccess {
-        self.projects.get(project).map_or(&EMPTY, |access| access)
+        self.projects.get(project).map_or(&*EMPTY, |access| access)
     }
 
     /// Finds an API key in any project.
@@ -104,7 +100,7 @@ impl Access {
     }
 
     fn new(mut projects: BTreeMap<ProjectId, Arc<ProjectAccess>>) -> Access {
-        projects.retain(|_, access| **access != EMPTY);
+        projects.retain(|_, access| !access.is_empty());
         let (mut key_owners, mut provider_owners) = (BTreeMap::new(), BTreeMap::new());
         for (project, access) in &projects {
             key_owners.extend(access.keys.keys().map(|kid| (kid.clone(), project.clone())));
@@ -113,7 +109,21 @@ impl Access {
                 provider_owners.insert(tokens, (project.clone(), id.clone()));
             }
         }
-        Access { projects, key_owners, provider_owners }
+        Access { projects, key_owners: key_owners.into(), provider_owners: provider_owners.into() }
+    }
+
+    /// Replaces one project's credentials.
+    fn set(&mut self, project: &ProjectId, access: ProjectAccess) {
+        let needs_new_index = !access.has_settings_of(self.of(project)) || access.is_empty();
+        self.projects.insert(project.clone(), Arc::new(access));
+        if needs_new_index {
+            *self = Access::new(std::mem::take(&mut self.projects));
+        }
+    }
+
+    /// Returns the settings of a project that has none.
+    pub(crate) fn empty_settings(project: &str) -> wire::ProjectAccess {
+        wire::ProjectAccess { project: project.into(), ..Default::default() }
     }
 
     pub(crate) fn to_wire(&self) -> Vec<wire::ProjectAccess> {
@@ -130,62 +140,81 @@ impl Access {
 impl ProjectAccess {
     /// Returns the time up to which all tokens for only this room are revoked.
     pub fn room_tokens_end(&self, room: &str) -> Option<Timestamp> {
-        self.room_revocations.get("")?.get(room).copied()
+        self.revocations.in_room("", room)
     }
 
-    /// Returns the revocations within rooms, sorted by room and participant.
-    pub fn room_revocation_records(&self) -> Vec<wire::RoomRevocationRecord> {
-        let mut records = Vec::new();
-        for (participant, rooms) in &self.room_revocations {
-            records.extend(rooms.iter().map(|(room, time)| wire::RoomRevocationRecord {
-                room: room.clone(),
-                participant: participant.clone(),
-                revoked_ms: time.0,
-            }));
-        }
-        records.sort_by(|a, b| a.room.cmp(&b.room));
-        records
+    fn is_empty(&self) -> bool {
+        *self == *EMPTY
     }
 
-    fn to_wire(&self, project: &ProjectId) -> wire::ProjectAccess {
-        let token = |(id, expires): (&[u8; 16], &Timestamp)| wire::RevokedTokenRecord {
-            token_id: Bytes::copy_from_slice(id),
-            expires_ms: expires.0,
-        };
+    /// True if all but the revocations is equal.
+    fn has_settings_of(&self, other: &ProjectAccess) -> bool {
+        let ProjectAccess { keys, revocations: _, providers, quotas, deleting, created } = self;
+        (keys, providers, quotas, deleting, created)
+            == (&other.keys, &other.providers, &other.quotas, &other.deleting, &other.created)
+    }
+
+    fn settings_to_wire(&self, project: &ProjectId) -> wire::ProjectAccess {
         let provider = |(id, settings): (&String, &Arc<IdentityProvider>)| wire::ProviderRecord {
             id: id.clone(),
             settings: Some((**settings).clone()),
         };
         wire::ProjectAccess {
-            project: project.to_string(),
             keys: self.keys.values().cloned().collect(),
-            revoked_participants: self.revoked_participants.iter().cloned().collect(),
-            revoked_tokens: self.revoked_tokens.iter().map(token).collect(),
             providers: self.providers.iter().map(provider).collect(),
             quotas: self.quotas.values().cloned().collect(),
             deleting: self.deleting,
             created_ms: self.created.0,
-            room_revocations: self.room_revocation_records(),
+            ..Access::empty_settings(project.as_str())
         }
+    }
+
+    fn to_wire(&self, project: &ProjectId) -> wire::ProjectAccess {
+        let mut access = self.settings_to_wire(project);
+        for (revocation, Timestamp(time)) in self.revocations.iter() {
+            match revocation.clone() {
+                Revocation::Participant(name) => access.revoked_participants.push(name),
+                Revocation::Token(id) => {
+                    let token_id = Bytes::copy_from_slice(&id);
+                    access.revoked_tokens.push(wire::RevokedTokenRecord { token_id, expires_ms: time });
+                }
+                Revocation::InRoom { participant, room } => {
+                    access.room_revocations.push(wire::RoomRevocationRecord { room, participant, revoked_ms: time });
+                }
+                Revocation::Maker(maker) => access.revoked_makers.push(maker),
+            }
+        }
+        access.room_revocations.sort_by(|a, b| a.room.cmp(&b.room));
+        access
     }
 
     fn from_wire(access: wire::ProjectAccess) -> Result<ProjectAccess, TableError> {
         let provider = |record: wire::ProviderRecord| (record.id, Arc::new(record.settings.unwrap_or_default()));
-        let mut room_revocations = BTreeMap::<_, BTreeMap<_, _>>::new();
-        for record in access.room_revocations {
-            room_revocations.entry(record.participant).or_default().insert(record.room, Timestamp(record.revoked_ms));
+        let mut revocations = Revocations::default();
+        let participants = access.revoked_participants.into_iter().map(Revocation::Participant);
+        for revocation in participants.chain(access.revoked_makers.into_iter().map(Revocation::Maker)) {
+            revocations.put(revocation, Timestamp(0));
+        }
+        for record in &access.revoked_tokens {
+            let (id, expires) = revoked_token_from_wire(record)?;
+            revocations.put(Revocation::Token(id), expires);
+        }
+        for record in &access.room_revocations {
+            revocations.put(revocation_in_room(record), Timestamp(record.revoked_ms));
         }
         Ok(ProjectAccess {
             keys: access.keys.into_iter().map(|key| (key.kid.clone(), key)).collect(),
-            revoked_participants: access.revoked_participants.into_iter().collect(),
-            revoked_tokens: access.revoked_tokens.iter().map(revoked_token_from_wire).collect::<Result<_, _>>()?,
+            revocations,
             providers: access.providers.into_iter().map(provider).collect(),
             quotas: access.quotas.into_iter().map(|quota| (quota.subject.clone(), quota)).collect(),
             deleting: access.deleting,
             created: Timestamp(access.created_ms),
-            room_revocations,
         })
     }
+}
+
+fn revocation_in_room(record: &wire::RoomRevocationRecord) -> Revocation {
+    Revocation::InRoom { participant: record.participant.clone(), room: record.room.clone() }
 }
 
 fn revoked_token_from_wire(record: &wire::RevokedTokenRecord) -> Result<([u8; 16], Timestamp), TableError> {

@@ -29,9 +29,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// HTTP/2 ping interval and ping timeout. Without pings an idle stream would not detect a dead host.
 const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(3));
-/// Maximum size of a gRPC response from the metadata service. An encoded cluster table always fits: its credentials
-/// take at most 3.5 MiB, and its project names and shard entries together take about 1 MiB.
-const MAX_TABLE_BYTES: usize = 6 << 20;
+/// Maximum size of a gRPC response from the metadata service. A whole table has the revocations of all projects, each of
+/// which has a limit of its own.
+const MAX_TABLE_BYTES: usize = 1 << 30;
 /// Maximum number of "not leader" redirects to follow before trying the next host. The limit stops hosts from
 /// redirecting to each other forever.
 const MAX_HOPS: usize = 3;

@@ -1,19 +1,15 @@
-//! The metadata group's state machine. It stores the whole cluster table under one key, because the table is small and
-//! readers need all of it.
+//! The metadata group's state machine. It keeps the whole cluster table in memory, because readers need all of it.
 
 use std::sync::Arc;
 
 use conclave_raft::{Committed, Reply, StateMachine, StateMachineError};
-use conclave_storage::{Engine, EngineError, Family, WriteBatch};
+use conclave_storage::{Engine, EngineError, WriteBatch};
 use tokio::sync::watch;
 
 use crate::apply::{Applied, MetaRefusal, apply};
 use crate::command::MetaCommand;
 use crate::table::{ClusterTable, TableRevision};
 use crate::{TableSender, TableWatch};
-
-/// Storage key of the cluster table: group id 0 (two bytes), then the key class byte 0x01.
-pub(crate) const TABLE_KEY: [u8; 3] = [0, 0, 1];
 
 /// Result of an applied command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,7 +79,7 @@ impl StateMachine for MetadataStateMachine {
         if let Some(table) = &self.table
             && before.as_ref().is_none_or(|before| before.revision != table.revision)
         {
-            writes.put(Family::State, TABLE_KEY, table.encode());
+            table.store(before.as_deref(), writes);
         }
         Ok(replies)
     }
@@ -116,18 +112,16 @@ fn revision_of(table: &Option<Arc<ClusterTable>>) -> TableRevision {
 }
 
 pub(crate) fn load(engine: &dyn Engine) -> Result<Option<Arc<ClusterTable>>, EngineError> {
-    let Some(bytes) = engine.get(Family::State, &TABLE_KEY)? else { return Ok(None) };
-    let table =
-        ClusterTable::decode(&bytes).map_err(|error| EngineError::Foreign(format!("the cluster table: {error}")))?;
-    Ok(Some(Arc::new(table)))
+    Ok(ClusterTable::load(engine)?.map(Arc::new))
 }
 
 #[cfg(test)]
 mod tests {
-    use conclave_storage::MemoryEngine;
+    use conclave_storage::{Family, MemoryEngine};
 
     use super::*;
     use crate::apply::tests::commands;
+    use crate::table::stored::TABLE_KEY;
 
     fn entries(commands: &[MetaCommand]) -> Vec<Committed> {
         (1..)

@@ -68,7 +68,7 @@ pub fn table_of_one_host(former: &ClusterTable, cluster: ClusterUuid, host: Node
 /// Returns the write that puts the table of a backup into a new store, for [`newest_table`] to find.
 pub fn storing(table: &ClusterTable) -> WriteBatch {
     let mut writes = WriteBatch::new();
-    writes.put(Family::State, machine::TABLE_KEY, table.encode());
+    table.store(None, &mut writes);
     writes
 }
 
@@ -88,6 +88,6 @@ pub fn installing(engine: &dyn Engine, table: &ClusterTable) -> Result<WriteBatc
             }
         }
     }
-    writes.put(Family::State, machine::TABLE_KEY, table.encode());
+    table.store(ClusterTable::load(engine)?.as_ref(), &mut writes);
     Ok(writes)
 }

@@ -26,8 +26,8 @@ use crate::leaders::{LeaderHint, LeaderHints};
 use crate::machine::{MetaOutcome, MetaReply};
 use crate::peer_check::{PeerCheck, VisitError};
 use crate::proof;
-use crate::table::TableRevision;
 use crate::table::wire::node_uuid;
+use crate::table::{ClusterTable, TableRevision};
 use crate::token::{ClusterToken, Purpose};
 
 /// State that the handlers of the gRPC metadata service share. Each host has one instance.
@@ -144,12 +144,17 @@ impl MetaService for MetaEndpoint {
         let known = TableRevision(known_revision);
         // If the table changes several times while a response is being sent, send only the newest revision next. The
         // client needs no intermediate revisions.
-        let tables = stream::unfold((self.table.clone(), known), |(mut watch, known)| async move {
+        let start = (self.table.clone(), None::<Arc<ClusterTable>>);
+        let tables = stream::unfold(start, move |(mut watch, sent)| async move {
+            let known = sent.as_ref().map_or(known, |sent| sent.revision);
             let is_newer =
-                |table: &Option<Arc<crate::ClusterTable>>| table.as_ref().is_some_and(|table| table.revision > known);
+                |table: &Option<Arc<ClusterTable>>| table.as_ref().is_some_and(|table| table.revision > known);
             let table = watch.wait_for(is_newer).await.ok()?.clone()?;
-            let response = WatchTableResponse { table: Some(table.to_wire()) };
-            Some((Ok(response), (watch, table.revision)))
+            let response = match sent.filter(|_| feature_level.is_some()) {
+                Some(sent) => WatchTableResponse { table: None, change: Some(table.change_since(&sent)) },
+                None => WatchTableResponse { table: Some(table.to_wire()), change: None },
+            };
+            Some((Ok(response), (watch, Some(table))))
         });
         Ok(Response::new(self.end_stream_when_service_is_cancelled(tables)))
     }

@@ -1,10 +1,12 @@
-//! The cluster table: the whole state of the metadata group, as one value.
+//! The cluster table: the whole state of the metadata group.
 //!
 //! Every `ClusterTable` is consistent, because [`ClusterTable::check`] runs whenever a table is decoded or a command
 //! produces a new table.
 
+mod difference;
 pub(crate) mod grouping;
 pub(crate) mod moves;
+pub(crate) mod stored;
 pub(crate) mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -18,6 +18,7 @@ mod current;
 mod hosts;
 mod majority;
 mod restore;
+mod stream;
 #[cfg(test)]
 mod tests;
 
@@ -27,7 +28,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use conclave_network::WarningRateLimiter;
-use conclave_proto::internal::v1::WatchTableResponse;
 use conclave_types::{ClusterUuid, GroupId};
 use futures::future::join;
 use parking_lot::Mutex;
@@ -35,15 +35,15 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
-use tonic::Streaming;
 
-use crate::client::{Backoff, MetaClient, MetaClientError, failure};
+use crate::client::{Backoff, MetaClient, MetaClientError};
 use crate::leaders::{LeaderHint, LeaderHints};
-use crate::table::{ClusterTable, TableRevision};
+use crate::table::ClusterTable;
 use crate::token::ClusterToken;
 use crate::{TableSender, TableWatch};
 use majority::Answers;
 pub use majority::ForeignHost;
+use stream::TableStream;
 
 /// Number of hosts from which the client streams the cluster table at the same time.
 const TABLE_STREAMS: usize = 2;
@@ -286,12 +286,11 @@ impl Follower {
     async fn receive_tables(&self, address: &str) -> Received {
         let mut heard = Received::Nothing;
         let ended = async {
-            // Ask for any revision, because an older table may reveal a restore or another cluster.
-            let mut stream = self.client.watch_table(address, TableRevision::default()).await?;
+            let mut stream = TableStream::open(&self.client, address).await?;
             // After a restore, a higher revision may belong to the lost history. A stream is then trusted only once it
             // has agreed with the client's table.
             let mut agreed_after_restores = 0;
-            let mut next = next_table(address, &mut stream).await?;
+            let mut next = stream.next().await?;
             while let Some(offered) = next.take().filter(|offered| self.check_cluster(address, offered)) {
                 heard = Received::Something;
                 let restores = self.restores.load(Ordering::SeqCst);
@@ -300,12 +299,12 @@ impl Follower {
                 }
                 if self.is_host() || self.current().as_ref() == Some(&offered) {
                     agreed_after_restores = restores;
-                    next = next_table(address, &mut stream).await?;
+                    next = stream.next().await?;
                     continue;
                 }
                 tokio::select! {
                     biased;
-                    table = next_table(address, &mut stream) => next = table?,
+                    table = stream.next() => next = table?,
                     () = self.load_table_from_leader(address, &offered) => {
                         next = self.current().filter(|current| *current == offered);
                     }
@@ -361,16 +360,6 @@ impl Follower {
             Ok(()) => tracing::debug!(address, "a host ended its stream"),
         }
     }
-}
-
-/// Returns the next table of a stream, or `None` at its end. May be dropped without losing a table.
-async fn next_table(
-    address: &str,
-    stream: &mut Streaming<WatchTableResponse>,
-) -> Result<Option<Arc<ClusterTable>>, MetaClientError> {
-    let Some(response) = stream.message().await.map_err(|status| failure(address, &status))? else { return Ok(None) };
-    let table = ClusterTable::from_wire(response.table.unwrap_or_default());
-    Ok(Some(Arc::new(table.map_err(|error| MetaClientError::Refused { reason: error.to_string() })?)))
 }
 
 /// Returns the addresses of the metadata group's members.

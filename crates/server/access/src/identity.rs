@@ -165,8 +165,8 @@ impl Identity {
             _ => Err(ApiError::token_revoked("key")),
         };
         let is_revoked = |delegator: &Delegator| {
-            access.revoked_tokens.contains_key(&delegator.token_id)
-                || access.revoked_participants.contains(delegator.participant.as_str())
+            access.revocations.has_token(&delegator.token_id)
+                || access.revocations.has_participant(delegator.participant.as_str())
         };
         let (end, token) = match &self.credential {
             Credential::OperatorToken | Credential::Edge => return Ok(None),
@@ -184,10 +184,10 @@ impl Identity {
             },
             Credential::RoomKey(_) => (None, None),
         };
-        if token.is_some_and(|id| access.revoked_tokens.contains_key(&id.0)) {
+        if token.is_some_and(|id| access.revocations.has_token(&id.0)) {
             return Err(ApiError::token_revoked("token"));
         }
-        if access.revoked_participants.contains(self.claims.participant.as_str()) {
+        if access.revocations.has_participant(self.claims.participant.as_str()) {
             return Err(ApiError::token_revoked("participant"));
         }
         self.check_life(access)?;

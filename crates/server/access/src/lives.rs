@@ -11,6 +11,7 @@ use conclave_auth::{AccessibleRooms, Claims};
 use conclave_cluster::ClusterTable;
 use conclave_cluster::access::ProjectAccess;
 use conclave_proto::status::ApiError;
+use conclave_types::limits::MAX_EXCLUDED_ROOMS;
 use conclave_types::{ProjectId, Timestamp};
 use serde_json::Value;
 
@@ -120,7 +121,12 @@ impl Identity {
         {
             return Err(ApiError::token_revoked("project"));
         }
-        let AccessibleRooms::One(room) = &self.claims.rooms else { return Ok(()) };
+        let AccessibleRooms::One(room) = &self.claims.rooms else {
+            return match self.revoked_rooms(access).nth(MAX_EXCLUDED_ROOMS) {
+                None => Ok(()),
+                Some(_) => Err(too_many_revoked_rooms()),
+            };
+        };
         if self.revoked_rooms(access).next().is_some() {
             return Err(ApiError::token_revoked("participant"));
         }
@@ -142,7 +148,21 @@ impl Identity {
             _ => (None, &[][..]),
         };
         let names = own.into_iter().chain(delegators.iter().map(|delegator| delegator.participant.as_str()));
-        let rooms = names.filter_map(|name| access.room_revocations.get(name)).flat_map(|rooms| rooms.keys());
+        let (prefix, at_most) = match &self.claims.rooms {
+            // A name sorts before all that begin with it.
+            AccessibleRooms::One(room) => (room.as_str(), 1),
+            AccessibleRooms::Matching { prefix, .. } => (prefix.as_str(), usize::MAX),
+            AccessibleRooms::All | AccessibleRooms::System => ("", usize::MAX),
+        };
+        let rooms = names.flat_map(move |name| access.revocations.rooms_of(name, prefix).take(at_most));
         rooms.filter(|room| self.claims.rooms.include(room))
     }
+}
+
+fn too_many_revoked_rooms() -> ApiError {
+    let message = format!(
+        "the participant is revoked in more than {MAX_EXCLUDED_ROOMS} of this credential's rooms: use a credential for \
+         one room, or for a narrower pattern"
+    );
+    ApiError { message, ..ApiError::token_revoked("participant") }.with("limit", MAX_EXCLUDED_ROOMS)
 }

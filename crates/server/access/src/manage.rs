@@ -5,6 +5,7 @@ mod api_keys;
 mod projects;
 mod providers;
 mod quotas;
+mod revocations;
 mod rooms;
 mod tokens;
 
@@ -73,7 +74,7 @@ pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, 
         .or_else(|| call.to(tokens::restore))
         .or_else(|| call.to(tokens::revoke_participant))
         .or_else(|| call.to(tokens::restore_participant))
-        .or_else(|| call.to(tokens::list_revocations))
+        .or_else(|| call.to(revocations::list))
         .or_else(|| call.to(rooms::revoke))
         .or_else(|| call.to(rooms::restore))
         .or_else(|| call.to(providers::put))
@@ -176,7 +177,6 @@ fn api_error_from_refusal(refusal: MetaRefusal) -> ApiError {
 fn full(what: &str, limit: usize) -> ApiError {
     let remedy = match what {
         _ if what.contains("quotas") => "remove some, or use the subjects rooms/* and participants/*",
-        "revoked tokens" => "remove those that have expired with RestoreToken, or revoke a key instead of its tokens",
         _ => "remove some, or revoke a key instead of its tokens",
     };
     let message = format!("the limit of {limit} {what} is reached: {remedy}");

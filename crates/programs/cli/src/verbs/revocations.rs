@@ -36,7 +36,11 @@ pub async fn revoke_or_restore_participant(flags: &ProjectFlags, command: Partic
 /// Runs `conclave revocations`.
 pub async fn list(flags: &ProjectFlags) -> Result<()> {
     let ProjectClient { client, name: parent } = ProjectClient::connect(flags).await?;
-    let revoked = client.list_revocations(v1::ListRevocationsRequest { parent }).await?;
+    let pages = client.list_all(v1::ListRevocationsRequest { parent, ..Default::default() }, |page| vec![page]).await?;
+    access_output::list(flags.client.output, &["kind", "id", "expire_time"], pages.iter().flat_map(rows))
+}
+
+fn rows(revoked: &v1::ListRevocationsResponse) -> impl Iterator<Item = Vec<Value>> {
     let participants = revoked.participants.iter().map(|name| vec![json!("participant"), json!(name), Value::Null]);
     let tokens =
         revoked.tokens.iter().map(|token| vec![json!("token"), json!(token.token_id), time(token.expire_time)]);
@@ -44,7 +48,7 @@ pub async fn list(flags: &ProjectFlags) -> Result<()> {
         "" => vec![json!("room"), json!(room), Value::Null],
         name => vec![json!("participant_in_room"), json!(format!("{room}/{name}")), Value::Null],
     });
-    access_output::list(flags.client.output, &["kind", "id", "expire_time"], participants.chain(tokens).chain(rooms))
+    participants.chain(tokens).chain(rooms)
 }
 
 async fn list_records(client: &Client, flags: &ProjectFlags, project: &str, creator: &str) -> Result<()> {

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::internal::v1::{self as wire, ApiKeyRecord, EndKey, ProviderRecord};
 use conclave_proto::v1::ApiKeyFormat;
-use conclave_types::limits::{
-    MAX_ACCESS_BYTES, MAX_API_KEYS, MAX_IDENTITY_PROVIDERS, MAX_REVOKED_PARTICIPANTS, MAX_REVOKED_TOKENS,
-};
+use conclave_types::limits::{MAX_API_KEYS, MAX_IDENTITY_PROVIDERS, MAX_REVOCATION_BYTES};
 use conclave_types::{FeatureLevel, ProjectId, Timestamp};
-use prost::Message;
 
-use super::{Access, PROJECT_QUOTA, ProjectAccess, is_key_of_request, is_revoked_or_expired, revoked_token_from_wire};
+use super::{
+    Access, PROJECT_QUOTA, ProjectAccess, Revocation, SEPARATE_ACCESS_LEVEL, is_key_of_request, is_revoked_or_expired,
+    revocation_in_room, revoked_token_from_wire, shared_space,
+};
 use crate::apply::MetaRefusal;
 use crate::table::{ClusterTable, KeyId, TableError, wire::project};
 
@@ -25,15 +25,8 @@ const ENDED_KEY_KEPT_MS: u64 = 30 * 24 * HOUR_MS;
 /// Time for which a token's revocation stays in the table after the token expires. A gateway whose clock is behind
 /// would otherwise accept the token again.
 const EXPIRED_TOKEN_KEPT_MS: u64 = HOUR_MS;
-/// Size in bytes up to which API keys and identity providers may fill the cluster table's credentials.
-const MAX_KEY_AND_PROVIDER_BYTES: usize = MAX_ACCESS_BYTES / 4 * 3;
-/// Maximum number of rooms in which one participant is revoked. Their names must fit the header with its claims.
-const MAX_ROOMS_OF_PARTICIPANT: usize = 64;
-
 /// Maximum number of a project's quotas of rooms and participants.
 const MAX_QUOTAS: usize = 64;
-/// Size in bytes up to which such quotas may fill the cluster table. The quota of a whole project always fits.
-const MAX_QUOTA_BYTES: usize = MAX_ACCESS_BYTES / 4;
 
 /// A command that changes the credentials of one project.
 #[derive(Debug, Clone, PartialEq)]
@@ -87,7 +80,6 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         return Err(AccessRefusal::UnknownProject(project.clone()).into());
     }
     let mut access = table.access.of(project).clone();
-    let mut max_bytes = MAX_KEY_AND_PROVIDER_BYTES;
     match change {
         Change::BeginDeletion(_) if table.feature_level < FeatureLevel(3) => {
             return Err(TableError::new("feature_level", "must be at least 3 to delete a project").into());
@@ -95,7 +87,6 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         Change::BeginDeletion(_) => {
             table.token_keys.retain(|_, key| key.project != *project);
             access = ProjectAccess { deleting: true, ..ProjectAccess::default() };
-            max_bytes = usize::MAX;
         }
         Change::FinishDeletion(_) if access.deleting => {
             table.projects.remove(project);
@@ -103,86 +94,74 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         }
         Change::FinishDeletion(_) => {}
         _ if access.deleting => return Err(AccessRefusal::UnknownProject(project.clone()).into()),
-        Change::CreateProject(_) => (access.created, max_bytes) = (*now, usize::MAX),
+        Change::CreateProject(_) => access.created = *now,
         Change::RevokeInRoom(record) => {
-            revoke_in_room(&mut access, record)?;
-            max_bytes = MAX_ACCESS_BYTES;
+            access.revocations.put(revocation_in_room(record), Timestamp(record.revoked_ms))
         }
-        Change::RestoreInRoom(record) => {
-            access.room_revocations.entry(record.participant.clone()).or_default().remove(&record.room);
-            access.room_revocations.retain(|_, rooms| !rooms.is_empty());
-        }
+        Change::RestoreInRoom(record) => access.revocations.remove(revocation_in_room(record)),
         Change::CreateKey(key) => create_key(table, &mut access, key)?,
-        Change::EndKey(end) => {
-            expire_or_revoke_key(table, &mut access, command, end)?;
-            if end.successor.is_none() {
-                max_bytes = usize::MAX;
-            }
-        }
+        Change::EndKey(end) => expire_or_revoke_key(table, &mut access, command, end)?,
         Change::RevokeToken(record) => {
             let (id, expires) = revoked_token_from_wire(record)?;
-            let kept_until = access.revoked_tokens.entry(id).or_insert(expires);
-            *kept_until = expires.max(*kept_until);
-            max_bytes = MAX_ACCESS_BYTES;
+            access.revocations.put(Revocation::Token(id), expires);
         }
         Change::RestoreToken(id) => {
             if table.feature_level < FeatureLevel(3) {
                 return Err(TableError::new("feature_level", "must be at least 3 to restore a token").into());
             }
             let id: [u8; 16] = crate::table::wire::uuid("token_id", id)?;
-            access.revoked_tokens.remove(&id);
+            access.revocations.remove(Revocation::Token(id));
         }
-        Change::RevokeParticipant(name) => {
-            access.revoked_participants.insert(name.clone());
-            max_bytes = MAX_ACCESS_BYTES;
+        Change::RevokeParticipant(name) => access.revocations.put(Revocation::Participant(name.clone()), Timestamp(0)),
+        Change::RestoreParticipant(name) => access.revocations.remove(Revocation::Participant(name.clone())),
+        Change::AddRevocations(_) if table.feature_level < SEPARATE_ACCESS_LEVEL => {
+            return Err(TableError::new("feature_level", "must be at least 5 for this change").into());
         }
-        Change::RestoreParticipant(name) => drop(access.revoked_participants.remove(name)),
+        Change::AddRevocations(added) => {
+            for record in &added.revocations {
+                let (revocation, time) = Revocation::from_wire(record.clone())?;
+                access.revocations.put(revocation, time.unwrap_or_default());
+            }
+        }
         Change::PutProvider(provider) => put_provider(&table.access, &mut access, project, provider)?,
         Change::DeleteProvider(id) => drop(access.providers.remove(id)),
         Change::PutQuota(_) | Change::DeleteQuota(_) if table.feature_level < FeatureLevel(3) => {
             return Err(TableError::new("feature_level", "must be at least 3 to change a quota").into());
         }
-        Change::PutQuota(quota) => {
-            access.quotas.insert(quota.subject.clone(), quota.clone());
-            max_bytes = if quota.subject == PROJECT_QUOTA { usize::MAX } else { MAX_QUOTA_BYTES };
-        }
+        Change::PutQuota(quota) => drop(access.quotas.insert(quota.subject.clone(), quota.clone())),
         Change::DeleteQuota(subject) => drop(access.quotas.remove(subject)),
     }
-    store(table, command, access, max_bytes)
+    store(table, command, access)
 }
 
 /// Puts the project's changed credentials into the table, if they are within the limits.
-fn store(
-    table: &mut ClusterTable,
-    command: &ChangeAccess,
-    mut access: ProjectAccess,
-    max_bytes: usize,
-) -> Result<(), MetaRefusal> {
+fn store(table: &mut ClusterTable, command: &ChangeAccess, mut access: ProjectAccess) -> Result<(), MetaRefusal> {
     let ChangeAccess { project, now, change } = command;
     remove_obsolete_records(table, &mut access, *now);
     check_project_limits(table.access.of(project), &access, *now)?;
-    let space = Space::of(change, table.feature_level);
-    let bytes_before = space.used_bytes(&table.access);
-    let mut projects = std::mem::take(&mut table.access.projects);
-    projects.insert(project.clone(), Arc::new(access));
-    table.access = Access::new(projects);
-    if space.used_bytes(&table.access) > max_bytes.max(bytes_before) {
-        return Err(AccessRefusal::Full { what: space.description(), limit: max_bytes }.into());
+    if table.feature_level >= SEPARATE_ACCESS_LEVEL {
+        check_revocation_bytes(change, table.access.of(project), &access)?;
+        table.access.set(project, access);
+        return Ok(());
     }
-    Ok(())
+    shared_space::check_counts(change, table.access.of(project), &access)?;
+    let before = table.access.clone();
+    table.access.set(project, access);
+    Ok(shared_space::check_bytes(change, table.feature_level, &before, &table.access)?)
 }
 
-fn revoke_in_room(access: &mut ProjectAccess, record: &wire::RoomRevocationRecord) -> Result<(), AccessRefusal> {
-    let rooms = access.room_revocations.entry(record.participant.clone()).or_default();
-    let time = rooms.entry(record.room.clone()).or_default();
-    time.0 = time.0.max(record.revoked_ms);
-    if !record.participant.is_empty() && rooms.len() > MAX_ROOMS_OF_PARTICIPANT {
-        return Err(AccessRefusal::Full {
-            what: "rooms in which one participant is revoked",
-            limit: MAX_ROOMS_OF_PARTICIPANT,
-        });
+/// Revoking a key is never refused, although it may add a record. A project that is full gets no new key instead.
+fn check_revocation_bytes(change: &Change, before: &ProjectAccess, after: &ProjectAccess) -> Result<(), AccessRefusal> {
+    let bytes = after.revocations.encoded_bytes();
+    let may_be_refused = match change {
+        Change::EndKey(_) => false,
+        Change::CreateKey(_) => true,
+        _ => bytes > before.revocations.encoded_bytes(),
+    };
+    match may_be_refused && bytes > MAX_REVOCATION_BYTES {
+        true => Err(AccessRefusal::Full { what: "bytes of revocations in the project", limit: MAX_REVOCATION_BYTES }),
+        false => Ok(()),
     }
-    Ok(())
 }
 
 fn create_key(table: &ClusterTable, access: &mut ProjectAccess, key: &ApiKeyRecord) -> Result<(), MetaRefusal> {
@@ -242,7 +221,7 @@ fn put_provider(
 /// Removes the revocations of expired tokens, and the records of API keys that stopped being valid long ago. Also
 /// removes the stored secret of a built-in signing key that is no longer valid.
 fn remove_obsolete_records(table: &mut ClusterTable, access: &mut ProjectAccess, now: Timestamp) {
-    access.revoked_tokens.retain(|_, expires| expires.0.saturating_add(EXPIRED_TOKEN_KEPT_MS) > now.0);
+    access.revocations.remove_tokens(|expires| expires.0.saturating_add(EXPIRED_TOKEN_KEPT_MS) <= now.0);
     let ended = access.keys.values().filter(|key| is_revoked_or_expired(key, now));
     let mut ended: Vec<(u64, String)> = ended.map(|key| (key.ends_ms.unwrap_or_default(), key.kid.clone())).collect();
     ended.sort_unstable();
@@ -254,21 +233,13 @@ fn remove_obsolete_records(table: &mut ClusterTable, access: &mut ProjectAccess,
     }
 }
 
-/// Refuses a change that takes the project above its limit on API keys, revoked tokens, revoked participants or
-/// identity providers.
+/// Refuses a change that takes the project above its limit on API keys, identity providers or quotas.
 fn check_project_limits(before: &ProjectAccess, after: &ProjectAccess, now: Timestamp) -> Result<(), AccessRefusal> {
     let counts = |access: &ProjectAccess| {
         let is_counted =
             |key: &&ApiKeyRecord| !is_revoked_or_expired(key, now) && key.format() != ApiKeyFormat::BuiltIn;
         [
             ("API keys", MAX_API_KEYS, access.keys.values().filter(is_counted).count()),
-            ("revoked tokens", MAX_REVOKED_TOKENS, access.revoked_tokens.len()),
-            ("revoked participants", MAX_REVOKED_PARTICIPANTS, access.revoked_participants.len()),
-            (
-                "revocations within rooms",
-                MAX_REVOKED_PARTICIPANTS,
-                access.room_revocations.values().map(|rooms| rooms.len()).sum(),
-            ),
             ("identity providers", MAX_IDENTITY_PROVIDERS, access.providers.len()),
             ("quotas", MAX_QUOTAS, access.quotas.keys().filter(|subject| *subject != PROJECT_QUOTA).count()),
         ]
@@ -279,50 +250,4 @@ fn check_project_limits(before: &ProjectAccess, after: &ProjectAccess, now: Time
         }
     }
     Ok(())
-}
-
-/// The records that count against a change's size limit.
-#[derive(Clone, Copy)]
-enum Space {
-    /// All records, as at feature level 2.
-    Shared,
-    KeysAndProviders,
-    Revocations,
-    Quotas,
-}
-
-impl Space {
-    fn of(change: &Change, level: FeatureLevel) -> Space {
-        match change {
-            _ if level < FeatureLevel(3) => Space::Shared,
-            Change::RevokeToken(_) | Change::RevokeParticipant(_) | Change::RevokeInRoom(_) => Space::Revocations,
-            Change::PutQuota(_) | Change::DeleteQuota(_) => Space::Quotas,
-            _ => Space::KeysAndProviders,
-        }
-    }
-
-    fn used_bytes(self, access: &Access) -> usize {
-        let counted = |all: wire::ProjectAccess| match self {
-            Space::Shared => all,
-            Space::KeysAndProviders => wire::ProjectAccess {
-                revoked_participants: vec![],
-                revoked_tokens: vec![],
-                room_revocations: vec![],
-                quotas: vec![],
-                ..all
-            },
-            Space::Revocations => wire::ProjectAccess { keys: vec![], providers: vec![], quotas: vec![], ..all },
-            Space::Quotas => wire::ProjectAccess { quotas: all.quotas, ..Default::default() },
-        };
-        access.to_wire().into_iter().map(|project| counted(project).encoded_len()).sum()
-    }
-
-    fn description(self) -> &'static str {
-        match self {
-            Space::Shared => "bytes of credentials in the cluster",
-            Space::KeysAndProviders => "bytes of keys and identity providers in the cluster",
-            Space::Revocations => "bytes of revocations in the cluster",
-            Space::Quotas => "bytes of quotas in the cluster",
-        }
-    }
 }

@@ -1,10 +1,13 @@
 //! Tests the changes of a project's credentials.
 
+mod separate;
+
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::internal::v1::{EndKey, ProviderRecord, RevokedTokenRecord};
 use conclave_types::FeatureLevel;
-use conclave_types::limits::{MAX_ACCESS_BYTES, MAX_API_KEYS, MAX_REVOKED_PARTICIPANTS, MAX_REVOKED_TOKENS};
+use conclave_types::limits::MAX_API_KEYS;
 
+use super::shared_space::{MAX_ACCESS_BYTES, MAX_REVOCATIONS};
 use super::*;
 use crate::apply::tests::{changed, founded};
 use crate::{Applied, ClusterTable, MetaCommand, MetaRefusal};
@@ -47,6 +50,16 @@ fn provider(id: &str) -> Change {
 
 fn token(expires_ms: u64) -> Change {
     Change::RevokeToken(RevokedTokenRecord { token_id: vec![1; 16].into(), expires_ms })
+}
+
+fn with_revocations(records: impl Iterator<Item = (Revocation, Timestamp)>) -> Arc<ProjectAccess> {
+    let mut access = ProjectAccess::default();
+    records.for_each(|(revocation, time)| access.revocations.put(revocation, time));
+    access.into()
+}
+
+fn is_token((revocation, _): &(&Revocation, Timestamp)) -> bool {
+    matches!(revocation, Revocation::Token(_))
 }
 
 #[test]
@@ -109,7 +122,9 @@ fn project_cannot_revoke_the_api_key_of_another_project() {
 fn expired_revocations_and_old_keys_are_removed_by_a_later_change() {
     let table = after(&after(&table(), NOW, token(NOW + 1)), NOW, end("first", NOW, None));
     let later = |days| after(&table, NOW + days * DAY_MS, Change::RevokeParticipant("eve".into()));
-    let counts = |table: ClusterTable| (table.access.of(&demo()).revoked_tokens.len(), table.access.key_owners.len());
+    let counts = |table: ClusterTable| {
+        (table.access.of(&demo()).revocations.iter().filter(is_token).count(), table.access.key_owners.len())
+    };
     assert_eq!([0, 1, 30].map(later).map(counts), [(1, 1), (0, 1), (0, 0)]);
 }
 
@@ -131,10 +146,10 @@ fn project_at_its_api_key_limit_refuses_another_key_until_one_is_revoked() {
 
 #[test]
 fn keys_can_be_revoked_and_participants_restored_when_access_data_is_at_its_size_limit() {
-    let names = (0..MAX_REVOKED_PARTICIPANTS).map(|number| format!("{number:0128}"));
-    let full = Arc::new(ProjectAccess { revoked_participants: names.collect(), ..Default::default() });
+    let names = (0..MAX_REVOCATIONS).map(|number| format!("{number:0128}"));
+    let full = with_revocations(names.map(|name| (Revocation::Participant(name), Timestamp(0))));
     let mut table = after(&table(), NOW, Change::RevokeParticipant("eve".into()));
-    let others = 0..=MAX_ACCESS_BYTES / (128 * MAX_REVOKED_PARTICIPANTS);
+    let others = 0..=MAX_ACCESS_BYTES / (128 * MAX_REVOCATIONS);
     table.access.projects.extend(others.map(|number| (format!("p{number}").parse().unwrap(), full.clone())));
     for change in [Change::CreateKey(key("a")), token(NOW + 1)] {
         assert!(matches!(refusal(&table, change), MetaRefusal::Access(AccessRefusal::Full { .. })));
@@ -145,10 +160,10 @@ fn keys_can_be_revoked_and_participants_restored_when_access_data_is_at_its_size
 
 #[test]
 fn full_space_for_revocations_does_not_stop_keys_and_providers_at_level_3() {
-    let names = (0..MAX_REVOKED_PARTICIPANTS).map(|number| format!("{number:0128}"));
-    let full = Arc::new(ProjectAccess { revoked_participants: names.collect(), ..Default::default() });
+    let names = (0..MAX_REVOCATIONS).map(|number| format!("{number:0128}"));
+    let full = with_revocations(names.map(|name| (Revocation::Participant(name), Timestamp(0))));
     let mut table = ClusterTable { feature_level: FeatureLevel(3), ..table() };
-    let others = 0..=MAX_ACCESS_BYTES / (128 * MAX_REVOKED_PARTICIPANTS);
+    let others = 0..=MAX_ACCESS_BYTES / (128 * MAX_REVOCATIONS);
     table.access.projects.extend(others.map(|number| (format!("p{number}").parse().unwrap(), full.clone())));
     for change in [Change::CreateKey(key("a")), end("a", NOW + 5, Some("b")), provider("login")] {
         table = after(&table, NOW, change);
@@ -162,21 +177,21 @@ fn full_space_for_revocations_does_not_stop_keys_and_providers_at_level_3() {
 
 #[test]
 fn restoring_a_token_needs_level_3_and_frees_space_for_another_revocation() {
-    let ids = (0..MAX_REVOKED_TOKENS as u128).map(|number| (number.to_be_bytes(), Timestamp(u64::MAX)));
+    let ids = (0..MAX_REVOCATIONS as u128).map(|number| (Revocation::Token(number.to_be_bytes()), Timestamp(u64::MAX)));
     let mut table = table();
-    table
-        .access
-        .projects
-        .insert(demo(), Arc::new(ProjectAccess { revoked_tokens: ids.collect(), ..Default::default() }));
+    table.access.projects.insert(demo(), with_revocations(ids));
     let restore = Change::RestoreToken(vec![0_u8; 16].into());
     assert!(refusal(&table, restore.clone()).to_string().starts_with("feature_level"));
 
     table.feature_level = FeatureLevel(3);
-    let full = AccessRefusal::Full { what: "revoked tokens", limit: MAX_REVOKED_TOKENS };
+    let full = AccessRefusal::Full { what: "revoked tokens", limit: MAX_REVOCATIONS };
     assert_eq!(refusal(&table, token(NOW + 1)), full.into());
     let restore = command(NOW, restore);
     assert_eq!(MetaCommand::decode(&restore.encode()).as_ref(), Ok(&restore));
     let table = changed(Some(&table), &restore);
     assert_eq!(crate::apply::apply(Some(&table), &restore), Ok(Applied::Unchanged));
-    assert_eq!(after(&table, NOW, token(NOW + 1)).access.of(&demo()).revoked_tokens.len(), MAX_REVOKED_TOKENS);
+    assert_eq!(
+        after(&table, NOW, token(NOW + 1)).access.of(&demo()).revocations.iter().filter(is_token).count(),
+        MAX_REVOCATIONS
+    );
 }

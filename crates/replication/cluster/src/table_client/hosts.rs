@@ -12,10 +12,10 @@ use tokio_util::sync::DropGuard;
 use tonic::Streaming;
 
 use super::majority::{Answer, Answers, ForeignHost};
-use super::{Follower, next_table};
+use super::{Follower, TableStream};
 use crate::client::{Backoff, MetaClientError, failure, level_of_host};
 use crate::leaders::LeaderHint;
-use crate::table::{ClusterTable, TableRevision};
+use crate::table::ClusterTable;
 
 /// Maximum time from the first host's answer to the choice of a cluster. A start waits this long only if no majority
 /// answers and another host hangs; a refused connection causes no wait.
@@ -103,11 +103,11 @@ impl Follower {
 
     /// Records the host's tables until the client follows the host's cluster, and then receives its leader hints.
     async fn watch_host(&self, address: &str) -> Result<(), MetaClientError> {
-        let tables = self.client.watch_table(address, TableRevision::default());
+        let tables = TableStream::open(&self.client, address);
         let (mut tables, mut leaders) = try_join(tables, self.client.watch_leaders(address)).await?;
         // The table of a host that is too old must not be followed, and only this stream has the host's level.
         let Some(report) = next_report(address, &mut leaders).await? else { return Ok(()) };
-        let Some(first) = next_table(address, &mut tables).await? else { return Ok(()) };
+        let Some(first) = tables.next().await? else { return Ok(()) };
         let theirs = first.cluster;
         self.record_answer(address, Answer::Table(first));
         let ours = self.wait_for_cluster(|_| true).await;
@@ -118,7 +118,7 @@ impl Follower {
             tokio::select! {
                 biased;
                 _ = self.wait_for_cluster(|ours| ours == theirs) => break,
-                table = next_table(address, &mut tables) => match table? {
+                table = tables.next() => match table? {
                     Some(table) => self.record_answer(address, Answer::Table(table)),
                     None => return Ok(()),
                 },

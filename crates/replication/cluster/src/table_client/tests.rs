@@ -7,8 +7,8 @@ use tokio::time::{Instant, sleep};
 
 use super::hosts::MAJORITY_TIMEOUT;
 use super::*;
-use crate::table::Secret;
 use crate::table::tests::sample;
+use crate::table::{Secret, TableRevision};
 use fake_hosts::{Hosts, Role, address};
 
 /// Returns a table of the hosts 1 to 3. `project` distinguishes tables of the same revision.

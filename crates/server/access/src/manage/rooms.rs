@@ -3,9 +3,8 @@
 use conclave_proto::internal::v1::RoomRevocationRecord;
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::status::ApiError;
-use conclave_proto::time::timestamp;
 use conclave_proto::v1;
-use conclave_types::{ParticipantName, RoomName, Timestamp};
+use conclave_types::{ParticipantName, RoomName};
 
 use super::{Context, Plan, parse_name_field};
 
@@ -19,12 +18,6 @@ pub(super) fn restore(ctx: &Context<'_>, request: v1::RestoreInRoomRequest) -> R
     let project = ctx.project(&request.parent)?;
     let change = Change::RestoreInRoom(record(ctx, request.room, request.participant)?);
     Ok(Plan::new(ctx.change(&project, change)?.0, v1::RestoreInRoomResponse {}))
-}
-
-pub(super) fn describe(
-    RoomRevocationRecord { room, participant, revoked_ms }: RoomRevocationRecord,
-) -> v1::RoomRevocation {
-    v1::RoomRevocation { room, participant, revoke_time: Some(timestamp(Timestamp(revoked_ms))) }
 }
 
 fn record(ctx: &Context<'_>, room: String, participant: String) -> Result<RoomRevocationRecord, ApiError> {

@@ -66,7 +66,7 @@ pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeTokenRequest) -> Resu
 pub(super) fn restore(ctx: &Context<'_>, request: v1::RestoreTokenRequest) -> Result<Plan, ApiError> {
     let project = ctx.project(&request.parent)?;
     let id = parse_token_id(&request.token_id)?;
-    let existed = ctx.table.access.of(&project).revoked_tokens.contains_key(&id.0);
+    let existed = ctx.table.access.of(&project).revocations.has_token(&id.0);
     let (command, _) = ctx.change(&project, Change::RestoreToken(Bytes::copy_from_slice(&id.0)))?;
     Ok(Plan::new(command, v1::RestoreTokenResponse { existed }))
 }
@@ -83,15 +83,6 @@ pub(super) fn restore_participant(ctx: &Context<'_>, request: v1::RestorePartici
     parse_name_field::<ParticipantName>("participant", &request.participant)?;
     let (command, _) = ctx.change(&project, Change::RestoreParticipant(request.participant))?;
     Ok(Plan::new(command, v1::RestoreParticipantResponse {}))
-}
-
-pub(super) fn list_revocations(ctx: &Context<'_>, request: v1::ListRevocationsRequest) -> Result<Plan, ApiError> {
-    let access = ctx.table.access.of(&ctx.project(&request.parent)?);
-    let unexpired = access.revoked_tokens.iter().filter(|(_, expires)| **expires > ctx.now);
-    let tokens = unexpired.map(|(id, expires)| describe(TokenId(*id), *expires)).collect();
-    let participants = access.revoked_participants.iter().cloned().collect();
-    let rooms = access.room_revocation_records().into_iter().map(super::rooms::describe).collect();
-    Ok(Plan::new(None, v1::ListRevocationsResponse { participants, tokens, rooms }))
 }
 
 /// Returns the id and the expiry of a token that is to be revoked. Does not verify the token, because verification
@@ -140,6 +131,6 @@ fn parse_token_id(id: &str) -> Result<TokenId, ApiError> {
     Ok(TokenId(bytes))
 }
 
-fn describe(id: TokenId, expires: Timestamp) -> v1::RevokedToken {
+pub(super) fn describe(id: TokenId, expires: Timestamp) -> v1::RevokedToken {
     v1::RevokedToken { token_id: id.to_string(), expire_time: expire_time(expires) }
 }

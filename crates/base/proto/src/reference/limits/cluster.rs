@@ -52,20 +52,20 @@ pub(super) fn projects() -> Vec<Limit> {
     let limits = [
         limit("projects of a cluster", "MAX_PROJECTS", to(count(MAX_PROJECTS as u64))),
         limit("API keys of a project that have not ended", "MAX_API_KEYS", to(count(MAX_API_KEYS as u64))),
-        limit("revoked tokens of a project", "MAX_REVOKED_TOKENS", to(count(MAX_REVOKED_TOKENS as u64))),
-        limit(
-            "revoked participants of a project",
-            "MAX_REVOKED_PARTICIPANTS",
-            to(count(MAX_REVOKED_PARTICIPANTS as u64)),
-        ),
         limit("identity providers of a project", "MAX_IDENTITY_PROVIDERS", to(count(MAX_IDENTITY_PROVIDERS as u64))),
         limit(
-            "revocations of all projects; keys and providers may add three quarters of this",
-            "MAX_ACCESS_BYTES",
-            to(bytes(MAX_ACCESS_BYTES as u64)),
+            "revocations of a project, which is a million names of 25 bytes",
+            "MAX_REVOCATION_BYTES",
+            to(bytes(MAX_REVOCATION_BYTES as u64)),
         ),
     ];
-    limits.map(|limit| limit.refused(ErrorReason::ProjectFull)).into()
+    let excluded = limit(
+        "rooms of one credential in which its participant is revoked",
+        "MAX_EXCLUDED_ROOMS",
+        to(count(MAX_EXCLUDED_ROOMS as u64)),
+    );
+    let full = limits.map(|limit| limit.refused(ErrorReason::ProjectFull));
+    full.into_iter().chain([excluded.refused(ErrorReason::TokenRevoked)]).collect()
 }
 
 pub(super) fn cluster() -> Vec<Limit> {

@@ -99,7 +99,10 @@ impl MetaService for Host {
         let start = (self.table.subscribe(), request.into_inner().known_revision);
         let tables = stream::unfold(start, |(mut tables, known)| async move {
             let table = tables.wait_for(|table| table.revision.0 > known).await.ok()?.clone();
-            Some((Ok(wire::WatchTableResponse { table: Some(table.to_wire()) }), (tables, table.revision.0)))
+            Some((
+                Ok(wire::WatchTableResponse { table: Some(table.to_wire()), change: None }),
+                (tables, table.revision.0),
+            ))
         });
         Ok(Response::new(tables.take_until(self.stopped.clone().cancelled_owned()).boxed()))
     }

@@ -6,7 +6,7 @@ use anyhow::Result;
 use conclave_cluster::access::{ChangeAccess, is_revoked_or_expired};
 use conclave_cluster::{ClusterTable, MetaClientError, MetaCommand};
 use conclave_proto::internal::v1::change_access::Change;
-use conclave_proto::internal::v1::{ApiKeyRecord, ProviderRecord, RevokedTokenRecord};
+use conclave_proto::internal::v1::{AccessChange, ApiKeyRecord, ProviderRecord};
 use conclave_proto::v1::ApiKeyFormat;
 use conclave_types::{Clock, ProjectId};
 
@@ -15,6 +15,8 @@ use crate::roles::backup::Connection;
 use crate::system_clock::SystemClock;
 
 const CHANGE_WITHIN: Duration = Duration::from_secs(30);
+/// Keeps a command below 100 KiB.
+const REVOCATIONS_AT_ONCE: usize = 200;
 
 pub struct Access<'a> {
     /// The table of the backup.
@@ -38,15 +40,10 @@ impl Access<'_> {
     }
 
     pub async fn restore_revocations(&self) -> Result<()> {
-        let saved = self.saved.access.of(self.project);
-        let tokens = saved.revoked_tokens.iter().map(|(id, expires)| {
-            Change::RevokeToken(RevokedTokenRecord { token_id: id.to_vec().into(), expires_ms: expires.0 })
-        });
-        let participants = saved.revoked_participants.iter().cloned().map(Change::RevokeParticipant);
-        for change in
-            tokens.chain(participants).chain(saved.room_revocation_records().into_iter().map(Change::RevokeInRoom))
-        {
-            self.change(change).await?;
+        let saved = self.saved.access.of(self.project).revocations.iter();
+        let records: Vec<_> = saved.map(|(revocation, time)| revocation.to_wire(Some(time))).collect();
+        for revocations in records.chunks(REVOCATIONS_AT_ONCE).map(<[_]>::to_vec) {
+            self.change(Change::AddRevocations(AccessChange { revocations, ..Default::default() })).await?;
         }
         Ok(())
     }
