@@ -149,14 +149,16 @@ def test_gateway_that_starts_beside_a_lagging_host_does_not_accept_a_revoked_key
     cluster.start(hosts=3)
     lagging, *others = cluster.hosts
     gateway = cluster.gateways[0]
+    key = cluster.sh("conclave keys create")
+    until("the key", lambda: gateway.fetch("/v1/caller", key)[0] == 200)
     lagging.stop()
-    until("the revocation", lambda: cluster.sh.succeeds("conclave keys revoke first"))
+    until("the revocation", lambda: cluster.sh.succeeds(f"conclave keys revoke {key.split('_')[1]}"))
     for node in (*others, gateway):
         node.kill()
     lagging.start()
     gateway.start()
     until("the outdated table", lambda: cluster.sh.succeeds("conclave projects list"))
-    assert gateway.fetch("/v1/caller", cluster.token)[0] == 503
+    assert gateway.fetch("/v1/caller", key)[0] == 503
     for host in others:
         host.start()
-    assert until("an answer", lambda: {gateway.fetch("/v1/caller", cluster.token)[0]} - {503}) == {401}
+    assert until("an answer", lambda: {gateway.fetch("/v1/caller", key)[0]} - {503}) == {401}

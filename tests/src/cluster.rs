@@ -35,6 +35,16 @@ pub const GROUP_PER_SHARD: (&str, &str) = ("CONCLAVE_CLUSTER_GROUPS_PER_HOST", "
 /// Makes the number of groups independent of the number of cores.
 pub const GROUP_PER_HOST: (&str, &str) = (GROUP_PER_SHARD.0, "1");
 
+/// Returns the key with which `conclave token create` signs for the project `default`.
+pub fn signing_key(table: &ClusterTable) -> Result<conclave_auth::TokenKey> {
+    Ok(conclave_access::signing_key_for_operator(table, &CLUSTER_TOKEN.parse()?, &"default".parse()?)?)
+}
+
+/// Returns the key with which gateways sign claims for the hosts.
+pub fn claims_key(table: &ClusterTable) -> Result<[u8; 32]> {
+    Ok(CLUSTER_TOKEN.parse::<conclave_cluster::ClusterToken>()?.claims_key(table))
+}
+
 pub struct Cluster {
     binary: PathBuf,
     folder: TempDir,

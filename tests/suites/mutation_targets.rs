@@ -183,17 +183,16 @@ async fn create_room_at_leader(hosts: &[RawClient], candidates: &[usize], room: 
 /// call a host directly.
 async fn claims(site: &Site) -> Result<Vec<u8>> {
     let table = site.cluster().table().await?;
-    let key = table.token_keys.values().next().context("the cluster has no token key")?;
     let now = Timestamp(SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_millis() as u64);
     let claims = Claims {
-        project: key.project.clone(),
+        project: "default".parse()?,
         participant: "reader".parse()?,
         role: ParticipantRole::User,
         rooms: AccessibleRooms::All,
         rights: Rights::admin(),
         expires: now.plus_ms(3_600_000),
     };
-    let secret = table.secret.bytes().try_into().context("a secret of 32 bytes")?;
+    let secret = conclave_tests::cluster::claims_key(&table)?;
     Ok(sign_claims(&secret, &claims, now))
 }
 

@@ -75,9 +75,7 @@ impl Fixture {
         }
 
         let table = cluster.table().await?;
-        let key = table.token_keys.values().next().context("the cluster has no token key")?;
-        let (kid, secret) = (key.kid.as_str().to_owned(), key.secret.bytes().into());
-        let key = TokenKey { kid, project: key.project.clone(), secret };
+        let key = conclave_tests::cluster::signing_key(&table)?;
         let raw = RawClient::connect(&cluster.address()).await?;
         let admin = raw.with_token(&token(&key, "admin", AccessibleRooms::All, Rights::admin())?)?;
         let host_address = cluster.host_address(0).to_owned();

@@ -67,9 +67,7 @@ impl Fixture {
             cluster.wait_for_latest_feature_level().await?;
             (cluster.client_with_room("program", ROOM).await?, cluster.table().await?, cluster.address())
         };
-        let key = table.token_keys.values().next().context("the cluster has no token key")?;
-        let (kid, secret) = (key.kid.as_str().to_owned(), key.secret.bytes().into());
-        let key = TokenKey { kid, project: key.project.clone(), secret };
+        let key = conclave_tests::cluster::signing_key(&table)?;
         let token = minted(&key, Rights::admin(), now()?)?;
         Ok(Fixture { kit, cluster, gateway, client, key, token })
     }

@@ -24,16 +24,15 @@ impl Direct {
     /// Connects directly to a host. Call this before injecting a fault, while the host still responds.
     pub async fn connect(cluster: &Cluster, host: usize) -> Result<Direct> {
         let table = cluster.table().await?;
-        let key = table.token_keys.values().next().context("the cluster has no token key")?;
         let claims = Claims {
-            project: key.project.clone(),
+            project: "default".parse()?,
             participant: "reader".parse()?,
             role: Role::User,
             rooms: AccessibleRooms::All,
             rights: Rights::admin(),
             expires: Timestamp(now()?.0 + LIFETIME_MS),
         };
-        let secret = table.secret.bytes().try_into().context("the cluster's secret")?;
+        let secret = conclave_tests::cluster::claims_key(&table)?;
         Ok(Direct { raw: RawClient::connect(cluster.host_address(host)).await?, secret, claims })
     }
 

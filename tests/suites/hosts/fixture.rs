@@ -161,7 +161,7 @@ impl<'a> Fixture<'a> {
 
 /// Returns one room name for each shard.
 fn one_room_per_shard(table: &ClusterTable) -> Result<Vec<String>> {
-    let project = &table.token_keys.values().next().context("the cluster has no token key")?.project;
+    let project = &"default".parse()?;
     let mut rooms = BTreeMap::new();
     for number in 0.. {
         let room = format!("kept-{number}");

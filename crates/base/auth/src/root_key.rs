@@ -90,6 +90,15 @@ impl RootKey {
         self.decrypt(project, &receipt_identity(id), stored)
     }
 
+    /// Encrypts the stored secret of the signing key `kid`. `nonce` must be random.
+    pub fn encrypt_signing_key(&self, project: &ProjectId, kid: &str, nonce: [u8; NONCE_BYTES], key: &[u8]) -> Vec<u8> {
+        self.encrypt(project, &signing_key_identity(kid), nonce, key)
+    }
+
+    pub fn decrypt_signing_key(&self, project: &ProjectId, kid: &str, stored: &[u8]) -> Option<Vec<u8>> {
+        self.decrypt(project, &signing_key_identity(kid), stored)
+    }
+
     /// Encrypts and authenticates a secret's value with the key of its project. `nonce` must be random.
     pub fn encrypt_secret(&self, place: SecretIdentity<'_>, nonce: [u8; NONCE_BYTES], value: &[u8]) -> Vec<u8> {
         self.encrypt(place.project, &place.to_bytes(), nonce, value)
@@ -117,6 +126,10 @@ impl RootKey {
 /// The first bytes are no slot, so no secret has the same identity.
 fn receipt_identity(id: &str) -> Vec<u8> {
     [b"receipt ", id.as_bytes()].concat()
+}
+
+fn signing_key_identity(kid: &str) -> Vec<u8> {
+    [b"signing key ", kid.as_bytes()].concat()
 }
 
 fn cipher(root: &[u8; 32], project: &ProjectId) -> XChaCha20Poly1305 {

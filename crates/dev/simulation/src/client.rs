@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role};
 use conclave_client::Client;
-use conclave_cluster::{ClusterTable, MetaClient, TableClient};
+use conclave_cluster::{ClusterTable, ClusterToken, MetaClient, TableClient};
 use conclave_types::Clock;
 use conclave_workload::history::History;
 use conclave_workload::load::expiries::{Expiries, Forced};
@@ -48,7 +48,7 @@ async fn played(load: &Load, stage: &WorkloadSharedState) -> Result<History> {
     table.shutdown().await;
     let mut clients = Vec::new();
     for participant in 0..PARTICIPANTS {
-        let token = mint(&born, participant, &load.clock)?;
+        let token = mint(&born, &settings.token, participant, &load.clock)?;
         let address = wire::address(&load.gateways[participant % load.gateways.len()]);
         let connected = eventually("a connection", || async {
             Client::connect_over(&settings.network, &address, &token).await.map_err(anyhow::Error::from)
@@ -105,13 +105,8 @@ async fn run_lease_expiry_load(
     Ok(history)
 }
 
-fn mint(table: &ClusterTable, participant: usize, clock: &MachineClock) -> Result<String> {
-    let key = table.token_keys.values().next().context("a cluster is born with a token key")?;
-    let key = conclave_auth::TokenKey {
-        kid: key.kid.as_str().to_owned(),
-        project: key.project.clone(),
-        secret: key.secret.bytes().into(),
-    };
+fn mint(table: &ClusterTable, token: &ClusterToken, participant: usize, clock: &MachineClock) -> Result<String> {
+    let key = conclave_access::signing_key_for_operator(table, token, &"default".parse()?)?;
     let spec = NewTokenContents {
         participant: format!("participant-{participant}").parse()?,
         role: Role::default(),

@@ -11,11 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_types::{ClusterUuid, FeatureLevel, GroupId, NodeUuid, ProjectId, ShardId};
 
 use crate::access::{self, Access, AccessRefusal};
+use crate::built_in_keys;
 use crate::command::{Bootstrap, MetaCommand};
 use crate::table::{
     ClusterTable, FIRST_ALLOCATED_REPLICA, KeyId, Moves, Node, NodeState, TableError, TableRevision, TokenKey,
     check_address,
 };
+use crate::token_history::TokenHistory;
 
 /// The feature level from which replicas can move between hosts.
 pub const MOVES_FEATURE_LEVEL: FeatureLevel = FeatureLevel(2);
@@ -98,6 +100,7 @@ pub fn apply(table: Option<&ClusterTable>, command: &MetaCommand) -> Result<Appl
         MetaCommand::CreateProject { project } => {
             next.projects.insert(project.clone());
         }
+        MetaCommand::CreateTokenKey { key } if key.is_encrypted => built_in_keys::replace(&mut next, key)?,
         MetaCommand::CreateTokenKey { key } => create_token_key(&mut next, key)?,
         MetaCommand::RaiseFeatureLevel { level, asked, starts_regrouping } => {
             raise_feature_level(&mut next, *level, *asked)?;
@@ -132,14 +135,18 @@ fn found(bootstrap: &Bootstrap) -> Result<ClusterTable, MetaRefusal> {
         revision: TableRevision(1),
         replication: bootstrap.replication,
         secret: bootstrap.secret.clone(),
-        feature_level: if grouping.regroups { GROUPS_FEATURE_LEVEL } else { FeatureLevel::FIRST },
+        feature_level: match bootstrap.token_key {
+            None => built_in_keys::NO_STORED_SIGNER_LEVEL,
+            Some(_) if grouping.regroups => GROUPS_FEATURE_LEVEL,
+            Some(_) => FeatureLevel::FIRST,
+        },
         next_replica,
         nodes,
         meta_replicas: bootstrap.meta_replicas.clone(),
         grouping,
         projects: BTreeSet::from([project]),
-        token_keys: BTreeMap::from([(bootstrap.token_key.kid.clone(), bootstrap.token_key.clone())]),
-        token_history: Default::default(),
+        token_keys: bootstrap.token_key.iter().map(|key| (key.kid.clone(), key.clone())).collect(),
+        token_history: TokenHistory { claims_need_token: bootstrap.token_key.is_none(), ..TokenHistory::default() },
         access: Access::default(),
         moves: Moves::default(),
     };
@@ -209,10 +216,12 @@ pub(crate) mod tests {
     use conclave_types::ReplicaId;
 
     use super::*;
+    use crate::built_in_keys;
     use crate::command::PlannedGroup;
     use crate::table::GroupState;
     use crate::table::Secret;
     use crate::table::tests::sample;
+    use crate::token_history::TokenHistory;
 
     pub(crate) fn bootstrap() -> Bootstrap {
         let table = sample();
@@ -226,7 +235,7 @@ pub(crate) mod tests {
             grouped_shards: None,
             groups: vec![PlannedGroup { nodes, preferred_leader: 1 }; 4],
             project: "demo".parse().unwrap(),
-            token_key: table.token_keys.into_values().next().unwrap(),
+            token_key: table.token_keys.into_values().next(),
         }
     }
 
@@ -234,6 +243,7 @@ pub(crate) mod tests {
     /// order.
     pub(crate) fn commands() -> Vec<MetaCommand> {
         let key = TokenKey {
+            is_encrypted: false,
             kid: "second".parse().unwrap(),
             project: "other".parse().unwrap(),
             secret: Secret::new([4; 40]),
@@ -359,8 +369,11 @@ pub(crate) mod tests {
         assert_eq!(refused(|bad| bad.groups.truncate(3)), "shard_count");
         assert_eq!(refused(|bad| bad.nodes.push(bad.nodes[0].clone())), "nodes");
         assert_eq!(refused(|bad| bad.nodes.truncate(2)), "replication");
-        assert_eq!(refused(|bad| bad.token_key.project = "other".parse().unwrap()), "token_key.project");
-        assert_eq!(refused(|bad| bad.token_key.secret = Secret::new([1; 31])), "token_key.secret");
+        assert_eq!(
+            refused(|bad| bad.token_key.as_mut().unwrap().project = "other".parse().unwrap()),
+            "token_key.project"
+        );
+        assert_eq!(refused(|bad| bad.token_key.as_mut().unwrap().secret = Secret::new([1; 31])), "token_key.secret");
     }
 
     #[test]

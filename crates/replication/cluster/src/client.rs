@@ -169,7 +169,8 @@ impl MetaClient {
 
     /// Reads the cluster table with all committed changes. Fails unless the host leads the metadata group.
     pub async fn read_table(&self, address: &str) -> Result<ClusterTable, MetaClientError> {
-        let request = self.request(wire::ReadTableRequest {}, Some(CALL_TIMEOUT));
+        let request =
+            self.request(wire::ReadTableRequest { feature_level: Some(FeatureLevel::LATEST.0) }, Some(CALL_TIMEOUT));
         let answer = self.dial(address).await?.read_table(request).await.map_err(|status| failure(address, &status))?;
         ClusterTable::from_wire(answer.into_inner().table.unwrap_or_default())
             .map_err(|error| MetaClientError::Refused { reason: error.to_string() })

@@ -140,7 +140,8 @@ pub struct Bootstrap {
     /// The number of shards of a cluster that regroups. With `None`, each group is a single group.
     pub grouped_shards: Option<u16>,
     pub project: ProjectId,
-    pub token_key: TokenKey,
+    /// The built-in key, without which a founder of release 0.4.0 cannot read this command.
+    pub token_key: Option<TokenKey>,
 }
 
 /// The nodes planned to hold a group's replicas.

@@ -26,6 +26,7 @@ use futures::future::join_all;
 use tokio::time::sleep;
 
 use crate::TableWatch;
+use crate::built_in_keys::NO_STORED_SIGNER_LEVEL;
 use crate::client::{MetaClient, MetaClientError, ProbedHostInfo};
 use crate::command::{Bootstrap, MetaCommand};
 use crate::identity::metadata_host_count;
@@ -51,8 +52,6 @@ pub struct FoundingOptions {
     pub replication: usize,
     /// The project that is created together with the cluster. Its name defaults to `default`.
     pub project: ProjectId,
-    /// The first key for signing the project's participant tokens. If `None` (the default), a random key is generated.
-    pub token_key: Option<TokenKey>,
 }
 
 impl Default for FoundingOptions {
@@ -62,7 +61,6 @@ impl Default for FoundingOptions {
             groups_per_host: Some(1),
             replication: 3,
             project: "default".parse().expect("a valid name"),
-            token_key: None,
         }
     }
 }
@@ -144,10 +142,6 @@ impl Founder {
         // Generate the cluster id and secret once, outside the loop. A `Bootstrap` proposal that seems to fail may
         // still have committed. A retry must therefore propose the same id and secret.
         let (cluster, secret) = (random_cluster_uuid()?, random_secret()?);
-        let token_key = match &self.options.token_key {
-            Some(key) => key.clone(),
-            None => TokenKey { kid: "first".parse()?, project: self.options.project.clone(), secret: random_secret()? },
-        };
         loop {
             if table.borrow_and_update().is_some() {
                 return Ok(());
@@ -157,7 +151,7 @@ impl Founder {
                 Leadership::Stopped => return Ok(()),
                 Leadership::Leader { .. } => {
                     if let Some(answers) = self.probe_all_initial_hosts().await? {
-                        self.propose(self.build_bootstrap_command(&answers, cluster, &secret, &token_key)?).await?;
+                        self.propose(self.build_bootstrap_command(&answers, cluster, &secret)?).await?;
                     }
                 }
                 Leadership::Follower { .. } => {}
@@ -239,12 +233,16 @@ impl Founder {
         meta_replicas(answers).into_iter().zip(answers).map(member).collect()
     }
 
+    fn built_in_key(&self) -> Result<TokenKey, FoundingError> {
+        let project = self.options.project.clone();
+        Ok(TokenKey { kid: "first".parse()?, project, secret: random_secret()?, is_encrypted: false })
+    }
+
     fn build_bootstrap_command(
         &self,
         answers: &[ProbedHostInfo],
         cluster: ClusterUuid,
         secret: &Secret,
-        token_key: &TokenKey,
     ) -> Result<Bootstrap, FoundingError> {
         let nodes: Vec<Node> = answers
             .iter()
@@ -257,6 +255,7 @@ impl Founder {
             })
             .collect();
         let replication = self.options.replication.min(nodes.len());
+        let has_old_founder = answers.iter().any(|answer| answer.understands < NO_STORED_SIGNER_LEVEL);
         let shards = self.options.shard_count;
         let per_host = self.options.groups_per_host;
         let count = per_host.map_or(shards, |per_host| (usize::from(per_host) * nodes.len()).min(shards.into()) as u16);
@@ -270,7 +269,7 @@ impl Founder {
             groups,
             grouped_shards: per_host.map(|_| shards),
             project: self.options.project.clone(),
-            token_key: token_key.clone(),
+            token_key: has_old_founder.then(|| self.built_in_key()).transpose()?,
         })
     }
 }

@@ -14,6 +14,7 @@ pub mod store;
 
 use std::fs;
 use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -155,7 +156,8 @@ impl DataFolder {
     /// or missing, initializes it for a new node.
     pub fn open(path: impl Into<PathBuf>, token: &ClusterToken, origin: Origin) -> Result<DataFolder, FolderError> {
         let path = path.into();
-        fs::create_dir_all(&path).map_err(|source| io_error(&path, "creating the folder", source))?;
+        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
+        created.map_err(|source| io_error(&path, "creating the folder", source))?;
         let file = path.join(FILE);
         match fs::read(&file) {
             Ok(bytes) => {

@@ -117,6 +117,7 @@ impl Keeper {
         tokio::join!(
             keep_membership_in_sync(group.clone(), self.endpoint.table.clone()),
             feature_level::keep_raising_feature_level(&self.endpoint, &self.client, group.clone(), self.groups),
+            crate::built_in_keys::keep_encrypting(&self.endpoint, group),
             self.controller.run(&self.endpoint, group),
         );
         std::future::pending().await

@@ -93,6 +93,28 @@ impl MetaEndpoint {
     }
 }
 
+/// The release of a caller that reads the table.
+enum Reader {
+    Current,
+    /// Release 0.4.0 states no level, and reads neither changes nor encrypted keys.
+    Previous(ClusterToken),
+}
+
+impl Reader {
+    fn of(feature_level: Option<u32>, token: &ClusterToken) -> Result<Reader, Status> {
+        let Some(level) = feature_level else { return Ok(Reader::Previous(token.clone())) };
+        FeatureLevel(level).check_peer().map_err(|refusal| Status::failed_precondition(refusal.to_string()))?;
+        Ok(Reader::Current)
+    }
+
+    fn whole(&self, table: &ClusterTable) -> conclave_proto::internal::v1::ClusterTable {
+        match self {
+            Reader::Current => table.to_wire(),
+            Reader::Previous(token) => crate::built_in_keys::with_plain_keys(token, table).to_wire(),
+        }
+    }
+}
+
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
@@ -138,33 +160,32 @@ impl MetaService for MetaEndpoint {
     ) -> Result<Response<Self::WatchTableStream>, Status> {
         proof::check_in_force(&self.token, self.table.borrow().as_deref(), request.metadata())?;
         let WatchTableRequest { known_revision, feature_level } = request.into_inner();
-        if let Some(Err(refusal)) = feature_level.map(|level| FeatureLevel(level).check_peer()) {
-            return Err(Status::failed_precondition(refusal.to_string()));
-        }
+        let reader = Reader::of(feature_level, &self.token)?;
         let known = TableRevision(known_revision);
         // If the table changes several times while a response is being sent, send only the newest revision next. The
         // client needs no intermediate revisions.
-        let start = (self.table.clone(), None::<Arc<ClusterTable>>);
-        let tables = stream::unfold(start, move |(mut watch, sent)| async move {
+        let start = (self.table.clone(), reader, None::<Arc<ClusterTable>>);
+        let tables = stream::unfold(start, move |(mut watch, reader, sent)| async move {
             let known = sent.as_ref().map_or(known, |sent| sent.revision);
             let is_newer =
                 |table: &Option<Arc<ClusterTable>>| table.as_ref().is_some_and(|table| table.revision > known);
             let table = watch.wait_for(is_newer).await.ok()?.clone()?;
-            let response = match sent.filter(|_| feature_level.is_some()) {
+            let response = match sent.filter(|_| matches!(reader, Reader::Current)) {
                 Some(sent) => WatchTableResponse { table: None, change: Some(table.change_since(&sent)) },
-                None => WatchTableResponse { table: Some(table.to_wire()), change: None },
+                None => WatchTableResponse { table: Some(reader.whole(&table)), change: None },
             };
-            Some((Ok(response), (watch, Some(table))))
+            Some((Ok(response), (watch, reader, Some(table))))
         });
         Ok(Response::new(self.end_stream_when_service_is_cancelled(tables)))
     }
 
     async fn read_table(&self, request: Request<ReadTableRequest>) -> Result<Response<ReadTableResponse>, Status> {
         proof::check_in_force(&self.token, self.table.borrow().as_deref(), request.metadata())?;
+        let reader = Reader::of(request.into_inner().feature_level, &self.token)?;
         let group = self.group().ok_or_else(|| status(CommitError::NotLeader { leader: None }))?;
         group.read_barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
         let table = self.table.borrow().clone().ok_or_else(|| Status::unavailable("the cluster does not exist yet"))?;
-        Ok(Response::new(ReadTableResponse { table: Some(table.to_wire()) }))
+        Ok(Response::new(ReadTableResponse { table: Some(reader.whole(&table)) }))
     }
 
     type WatchLeadersStream = Answers<WatchLeadersResponse>;

@@ -45,7 +45,7 @@ pub struct ClusterTable {
     pub revision: TableRevision,
     /// Target number of replicas per shard.
     pub replication: usize,
-    /// Shared 32-byte secret with which gateways sign the claims that they pass on to hosts.
+    /// 32 random bytes, from which the cluster derives its keys together with the cluster token.
     pub secret: Secret,
     /// Feature level that every node supports. Commands that need a higher level are not proposed.
     pub feature_level: FeatureLevel,
@@ -55,8 +55,8 @@ pub struct ClusterTable {
     pub meta_replicas: Vec<Replica>,
     pub grouping: Grouping,
     pub projects: BTreeSet<ProjectId>,
-    /// The cluster's built-in keys for signing participant tokens. The table stores their secrets, whereas it does not
-    /// store the secrets of API keys.
+    /// The built-in keys of a cluster from before release 0.5.0, which sign participant tokens. The table stores their
+    /// secrets, whereas it does not store the secrets of API keys.
     pub token_keys: BTreeMap<KeyId, TokenKey>,
     pub access: Access,
     pub token_history: crate::token_history::TokenHistory,
@@ -103,6 +103,8 @@ pub struct TokenKey {
     pub project: ProjectId,
     /// At least [`MIN_KEY_BYTES`].
     pub secret: Secret,
+    /// True if only [`TokenKey::plain_secret`] gives the secret that signs.
+    pub is_encrypted: bool,
 }
 
 /// Secret bytes, hidden in `Debug` output.
@@ -334,7 +336,10 @@ pub(crate) mod tests {
                     .collect(),
             ),
             projects: BTreeSet::from([project.clone()]),
-            token_keys: BTreeMap::from([(kid.clone(), TokenKey { kid, project, secret: Secret::new([6; 32]) })]),
+            token_keys: BTreeMap::from([(
+                kid.clone(),
+                TokenKey { kid, project, secret: Secret::new([6; 32]), is_encrypted: false },
+            )]),
             token_history: Default::default(),
             access: Access::default(),
             moves: Moves::default(),

@@ -18,6 +18,8 @@ pub struct TokenHistory {
     pub changes: Vec<TokenChange>,
     /// Credentials that derive from a generation below this one are refused.
     pub first_valid_generation: u32,
+    /// False in clusters from before release 0.5.0, which sign claims with the table's secret in generation 0.
+    pub claims_need_token: bool,
 }
 
 /// The replacement of one cluster token by another.
@@ -43,18 +45,19 @@ impl TokenHistory {
         }
     }
 
-    /// Returns `None` before the first change, so that the table encodes as it does in older versions.
+    /// Returns `None` for an empty history, so that the table encodes as it does in older versions.
     pub(crate) fn to_wire(&self) -> Option<wire::TokenHistory> {
-        (!self.changes.is_empty()).then(|| wire::TokenHistory {
+        (*self != TokenHistory::default()).then(|| wire::TokenHistory {
             changes: self.changes.iter().map(TokenChange::to_wire).collect(),
             first_valid_generation: self.first_valid_generation,
+            claims_need_token: self.claims_need_token,
         })
     }
 
     pub(crate) fn from_wire(history: Option<wire::TokenHistory>) -> Result<Self, TableError> {
-        let wire::TokenHistory { changes, first_valid_generation } = history.unwrap_or_default();
+        let wire::TokenHistory { changes, first_valid_generation, claims_need_token } = history.unwrap_or_default();
         let changes = changes.iter().map(TokenChange::from_wire).collect::<Result<_, _>>()?;
-        Ok(TokenHistory { changes, first_valid_generation })
+        Ok(TokenHistory { changes, first_valid_generation, claims_need_token })
     }
 }
 

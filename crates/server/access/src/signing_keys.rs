@@ -44,7 +44,7 @@ impl KeyLookup for SigningKeys<'_> {
             Some((project, key)) if key.format() != ApiKeyFormat::BuiltIn => {
                 Some(derived_key(&self.root.at(key.token_generation)?, kid, project))
             }
-            _ => self.table.token_key(&kid.parse().ok()?).map(token_key_from_cluster_table),
+            _ => built_in_key(self.table.token_key(&kid.parse().ok()?)?, self.root),
         }
     }
 
@@ -99,22 +99,15 @@ pub(crate) fn is_console_key(kid: &str) -> bool {
     kid.starts_with(CONSOLE_KID_PREFIX)
 }
 
-/// Returns the key with which an operator signs a project's participant tokens. Prefers the project's built-in key,
-/// because gateways of version 0.1.0 know no other key. Once the built-in key is rotated or revoked, or the cluster token
-/// has changed, returns a key that is derived from the cluster's root key.
+/// Returns the key with which an operator signs a project's participant tokens. It derives from the cluster's root key.
 pub fn signing_key_for_operator(
     table: &ClusterTable,
     cluster_token: &ClusterToken,
     project: &ProjectId,
 ) -> Result<TokenKey, ApiError> {
     check_project_exists(table, project)?;
-    let mut keys = table.token_keys.values();
-    let built_in = keys.find(|key| key.project == *project && table.access.key(key.kid.as_str()).is_none());
     let root = cluster_token.keyring(table);
-    Ok(match built_in.filter(|_| root.generation() == 0) {
-        Some(key) => token_key_from_cluster_table(key),
-        None => derived_key(&root, &operator_kid(project.as_str(), &root), project),
-    })
+    Ok(derived_key(&root, &operator_kid(project.as_str(), &root), project))
 }
 
 /// Returns the key `kid` if it signs participant tokens of `project`. It may have been revoked. The id `operator`
@@ -167,6 +160,7 @@ fn operator_token_key(root: &RootKey) -> TokenKey {
     derived_key(root, OPERATOR_TOKEN_KID, &"operator".parse().expect("a valid project id"))
 }
 
-fn token_key_from_cluster_table(key: &conclave_cluster::TokenKey) -> TokenKey {
-    TokenKey { kid: key.kid.to_string(), project: key.project.clone(), secret: key.secret.bytes().into() }
+fn built_in_key(key: &conclave_cluster::TokenKey, root: &RootKey) -> Option<TokenKey> {
+    let secret = key.plain_secret(root)?.bytes().into();
+    Some(TokenKey { kid: key.kid.to_string(), project: key.project.clone(), secret })
 }

@@ -41,7 +41,12 @@ impl Scene {
             grouped_shards: None,
             groups: vec![PlannedGroup { nodes: vec![node], preferred_leader: 0 }],
             project: project.clone(),
-            token_key: TokenKey { kid: "first".parse().unwrap(), project, secret: Secret::new([4; 32]) },
+            token_key: Some(TokenKey {
+                kid: "first".parse().unwrap(),
+                project,
+                secret: Secret::new([4; 32]),
+                is_encrypted: false,
+            }),
         };
         let founded = conclave_cluster::apply::apply(None, &MetaCommand::Bootstrap(bootstrap.into()));
         let Ok(Applied::Changed(table)) = founded else { panic!("{founded:?}") };
@@ -162,14 +167,15 @@ async fn rotated_key_and_its_cached_token_are_refused_once_the_overlap_period_en
 }
 
 #[tokio::test]
-async fn operator_can_still_create_valid_tokens_after_the_built_in_key_is_revoked() {
+async fn revoking_the_built_in_key_ends_its_tokens_and_none_that_an_operator_creates() {
     let mut scene = Scene::new();
     let operator = scene.operator();
-    let before = scene.token(&operator, "ada").await;
-    assert_eq!(scene.refusal(&before).await, None);
+    let built_in = crate::signing_key(&scene.table, &scene.cluster_token, "demo", "first").unwrap();
+    let old = built_in.sign(&json!({"name": "ada", "sub": "demo", "exp": 1_800_000_000, "grants": []}));
+    let new = scene.token(&operator, "ada").await;
+    assert_eq!(scene.refusal(&old).await, None);
     scene.call(&operator, v1::RevokeApiKeyRequest { name: format!("{DEMO}/apiKeys/first") }).await.unwrap();
-    let after = scene.token(&operator, "ada").await;
-    assert_eq!([scene.refusal(&before).await, scene.refusal(&after).await], [Some(ErrorReason::TokenInvalid), None]);
+    assert_eq!([scene.refusal(&old).await, scene.refusal(&new).await], [Some(ErrorReason::TokenInvalid), None]);
 }
 
 #[tokio::test]

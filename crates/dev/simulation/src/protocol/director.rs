@@ -9,7 +9,7 @@ use conclave_cluster::balance::PendingReplicaMove;
 use conclave_cluster::membership::listed;
 use conclave_cluster::{
     Applied, Bootstrap, ChangeGroups, ChangePlacement, ClusterTable, GroupState, MetaCommand, Node, NodeState,
-    PlannedGroup, Replica, Secret, TableWatch, TokenKey,
+    PlannedGroup, Replica, Secret, TableWatch,
 };
 use conclave_placement::regroup::PlannedReassignment;
 use conclave_raft::{Decision, Group, Reassignment, Verdict};
@@ -52,7 +52,7 @@ impl Director {
             groups: (0..groups.into()).map(planned).collect(),
             grouped_shards: Some(SHARDS),
             project: "default".parse()?,
-            token_key: TokenKey { kid: "first".parse()?, project: "default".parse()?, secret: secret.clone() },
+            token_key: None,
             secret,
         };
         let (table, events, former_groups) = Default::default();

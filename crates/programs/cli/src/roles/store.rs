@@ -7,7 +7,8 @@
 //! If the store fails to open for a reason other than damage, the host does not start. The data may be intact, so the
 //! store is not replaced.
 
-use std::fs::OpenOptions;
+use std::fs::{OpenOptions, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,6 +75,23 @@ pub fn is_locked(path: &Path) -> io::Result<bool> {
 /// Opens the store in the data folder. If the store later finds corrupt or missing data, the host marks the store as
 /// damaged in the data folder and aborts the process.
 pub fn open(folder: &DataFolder) -> Result<RocksEngine> {
+    let engine = open_or_replace(folder)?;
+    // The root of a volume may belong to another user, but the store is this process's own.
+    let _ = close_to_others(folder.path());
+    let store = folder.store_path();
+    close_to_others(&store).with_context(|| format!("cannot keep other users out of {}", store.display()))?;
+    Ok(engine)
+}
+
+/// Leaves the group's permissions, by which Kubernetes gives a pod its volume.
+fn close_to_others(path: &Path) -> io::Result<()> {
+    match std::fs::metadata(path)?.permissions().mode() {
+        mode if mode & 0o007 == 0 => Ok(()),
+        mode => std::fs::set_permissions(path, Permissions::from_mode(mode & !0o007)),
+    }
+}
+
+fn open_or_replace(folder: &DataFolder) -> Result<RocksEngine> {
     if folder.condemned().is_none() {
         match open_current_store(folder)? {
             Opened::Whole(engine) => return Ok(*engine),

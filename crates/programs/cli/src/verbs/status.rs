@@ -60,6 +60,12 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
         if let Some(advice) = regrouping_advice(&Health::new(&table, &answers)) {
             eprintln!("notice: {advice}");
         }
+        for (kid, project) in table.token_keys.values().map(|key| (&key.kid, &key.project)) {
+            eprintln!(
+                "notice: older data folders and backups hold the secret of the built-in key: once its tokens are \
+                 replaced, run `conclave keys revoke {kid} --project {project}`"
+            );
+        }
         if are_effects_held(&reports.last) {
             eprintln!("notice: effects are held: webhooks, mail and services wait for `conclave backup allow-effects`");
         }

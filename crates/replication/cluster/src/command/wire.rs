@@ -131,7 +131,7 @@ impl Bootstrap {
             grouped_shards: self.grouped_shards.map(u32::from),
             shards: self.groups.iter().map(PlannedGroup::to_wire).collect(),
             project: self.project.to_string(),
-            token_key: Some(self.token_key.to_wire()),
+            token_key: self.token_key.as_ref().map(TokenKey::to_wire),
         }
     }
 
@@ -145,7 +145,7 @@ impl Bootstrap {
             grouped_shards: bootstrap.grouped_shards.map(|count| count.try_into().unwrap_or(u16::MAX)),
             groups: bootstrap.shards.iter().map(PlannedGroup::from_wire).collect::<Result<_, _>>()?,
             project: project(&bootstrap.project)?,
-            token_key: token_key(bootstrap.token_key)?,
+            token_key: bootstrap.token_key.map(TokenKey::from_wire).transpose()?,
         })
     }
 }

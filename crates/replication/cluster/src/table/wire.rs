@@ -145,6 +145,7 @@ impl TokenKey {
             kid: self.kid.to_string(),
             project: self.project.to_string(),
             secret: Bytes::copy_from_slice(self.secret.bytes()),
+            encrypted: self.is_encrypted,
         }
     }
 
@@ -153,6 +154,7 @@ impl TokenKey {
             kid: key.kid.parse()?,
             project: project(&key.project)?,
             secret: Secret::new(key.secret.as_ref()),
+            is_encrypted: key.encrypted,
         })
     }
 }

@@ -31,7 +31,7 @@ impl ClusterToken {
     /// Returns the key with which a gateway signs claims for the hosts.
     pub fn claims_key(&self, table: &ClusterTable) -> [u8; 32] {
         match self.in_force(table) {
-            (_, 0) => founding_claims_key(table),
+            (_, 0) if !table.token_history.claims_need_token => founding_claims_key(table),
             (token, _) => token.claims_key(table),
         }
     }
@@ -41,7 +41,7 @@ impl ClusterToken {
         let history = &table.token_history;
         let others = self.held().filter_map(move |token| match history.generation_of(&token.fingerprint) {
             Some(generation) if generation < history.first_valid_generation as usize => None,
-            Some(0) => Some(founding_claims_key(table)),
+            Some(0) if !history.claims_need_token => Some(founding_claims_key(table)),
             _ => Some(token.claims_key(table)),
         });
         std::iter::once(self.claims_key(table)).chain(others)
@@ -73,7 +73,8 @@ impl SingleToken {
     }
 }
 
-/// Returns the table's secret itself, with which all versions sign claims until the token changes.
+/// Returns the table's secret itself, with which a cluster from before release 0.5.0 signs claims until its token
+/// changes.
 fn founding_claims_key(table: &ClusterTable) -> [u8; 32] {
     xor([0; 32], table.secret.bytes())
 }

@@ -189,7 +189,10 @@ fn table(hosts: &[String]) -> ClusterTable {
         moves: Default::default(),
         grouping: conclave_cluster::Grouping::single((0..SHARDS).map(shard).collect()),
         projects: BTreeSet::from([project.clone()]),
-        token_keys: BTreeMap::from([(kid.clone(), TokenKey { kid, project, secret: Secret::new([6; 32]) })]),
+        token_keys: BTreeMap::from([(
+            kid.clone(),
+            TokenKey { kid, project, secret: Secret::new([6; 32]), is_encrypted: false },
+        )]),
         token_history: Default::default(),
         access: Default::default(),
     }

@@ -359,7 +359,7 @@ impl Cluster {
     /// has all permissions.
     pub async fn caller(&self, host: usize, participant: &str) -> Caller {
         let table = wait_for_matching_cluster_table(self.table(), |_| true).await;
-        let secret = table.secret.bytes().try_into().expect("32 bytes");
+        let secret = cluster_token().claims_key(&table);
         let seed = &self.seeds[host];
         Caller::connect(&seed.address, secret, self.claims(participant), seed.clock.clone())
     }
