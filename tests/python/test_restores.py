@@ -163,3 +163,27 @@ def test_large_room_comes_back_from_a_backup_of_three_hosts_by_each_kind_of_rest
 
     assert not until("the console's restore", ended_task, sh.limit_seconds).get("error")
     assert is_whole("console")
+
+
+def test_restore_of_an_earlier_backup_keeps_what_a_later_one_has_revoked(cluster):
+    cluster.start(CONCLAVE_BACKUP_REPOSITORY="backups")
+    sh, gateway = cluster.sh, cluster.gateways[0]
+    sh("conclave rooms create lab")
+    keys = {name: sh("unset CONCLAVE_TOKEN; conclave keys create") for name in ["kept", "revoked"]}
+    owner = {"CONCLAVE_TOKEN": keys["kept"]}
+    tokens = {name: sh(f"conclave token create --name {name}") for name in ["stays", "leaves", "loses-token"]}
+    create = "conclave room keys create lab --scope rooms.read --name"
+    room_keys = {name: sh(f"{create} {name}", **owner) for name in ["old-bot", "bot"]}
+    invite = sh(f"{create} guest --invite", **owner)
+    monday = sh.json("conclave backup create")["id"]
+    sh(f"conclave keys revoke {keys['revoked'].split('_')[1]}; conclave participants revoke leaves", **owner)
+    sh(f"printf %s {tokens['loses-token']} | conclave token revoke --file -; conclave room keys revoke lab 1", **owner)
+    guest = sh(f"conclave room keys redeem {invite}")
+    sh("conclave backup create")
+
+    cluster.restore(f"--backup {monday}")
+    credentials = keys | tokens | room_keys | {"guest": guest}
+    working = [name for name, credential in credentials.items() if gateway.fetch("/v1/rooms/lab", credential)[0] == 200]
+    assert working == ["kept", "stays", "bot", "guest"]
+    assert not sh.succeeds(f"conclave room keys redeem {invite}")
+    assert not (sh.folder / "data-0").stat().st_mode & 0o007

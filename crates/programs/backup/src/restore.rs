@@ -1,11 +1,13 @@
 //! Loads a backup into an empty store, from which a recovery then makes a new cluster.
 //!
 //! ```text
-//! records ─► objects ─► name the losses ─► (consent) ─► remove their remains ─► hold effects ─► cluster table
+//! records ─► objects ─► name the losses ─► (consent) ─► remove their remains ─► later revocations ─►
+//! hold effects ─► cluster table
 //! ```
 
 mod hold;
 mod load;
+mod revocations;
 mod scratch;
 mod selection;
 
@@ -26,6 +28,7 @@ use crate::losses::{Loss, Losses, abridged};
 use crate::progress::{Progress, note};
 use crate::tables::Tables;
 use crate::{Manifest, Repository, SavedRoom};
+pub use revocations::Revoked;
 pub use scratch::{Scratch, Stage};
 use selection::Selection;
 
@@ -101,9 +104,12 @@ impl Restore {
                 );
             }
             scratch.save(Stage::Salvaging)?;
-            let table = self.backup.table()?;
+            let mut table = self.backup.table()?;
             remove_remains(&Tables(&*engine), table.shard_count(), &losses)?;
             if self.selection.is_none() {
+                let revoked = Box::pin(Revoked::find(&self.repository, &self.backup)).await?;
+                Box::pin(revoked.end_room_keys(&self.repository, &Tables(&*engine))).await?;
+                table = revoked.table;
                 hold::hold_effects(&Tables(&*engine), table.shard_count(), &self.backup.id())?;
             }
             engine.write(recovery::storing(&table))?;

@@ -4,6 +4,7 @@
 mod change;
 mod difference;
 pub(crate) mod generations;
+mod later;
 mod revocations;
 mod shared_space;
 #[cfg(test)]

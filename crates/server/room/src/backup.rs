@@ -3,6 +3,7 @@
 //! A backup copies a whole key range, so it covers a new kind of data without a change here.
 
 pub mod files;
+pub mod room_keys;
 pub mod salvage;
 
 use std::ops::Range;

@@ -30,7 +30,7 @@ pub fn hold_effects(tables: &Tables<'_>, shards: u16, backup: &str) -> Result<()
     Ok(())
 }
 
-fn apply(tables: &Tables<'_>, shard: ShardId, operation: Operation) -> Result<Vec<Outcome>> {
+pub fn apply(tables: &Tables<'_>, shard: ShardId, operation: Operation) -> Result<Vec<Outcome>> {
     let stamp = Stamp { level: FeatureLevel::LATEST, ..Stamp::from(read::clock(tables, shard)?) };
     let (applied, writes) =
         conclave_room::apply(shard, stamp, vec![Command { origin: Origin::Host, operation }], tables)?;

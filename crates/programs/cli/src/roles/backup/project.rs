@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use conclave_archives::restore::{self as archives, Target};
 use conclave_backup::losses::{Loss, abridged};
-use conclave_backup::restore::Restore;
+use conclave_backup::restore::{Restore, Revoked};
 use conclave_backup::{Manifest, SavedRoom};
 use conclave_edge::{Edge, Transaction};
 use conclave_records::ALL_ROOMS;
@@ -40,7 +40,7 @@ pub async fn run(arguments: &RestoreProjectArgs) -> Result<()> {
     let RestoreProjectArgs { project, copy: flags, .. } = arguments;
     let Ends { repository, backup, token, objects, target } = Ends::open(flags).await?;
     let id = backup.id();
-    let access = Access { saved: backup.table()?, target: &target, project };
+    let access = Access { saved: Box::pin(Revoked::find(&repository, &backup)).await?.table, target: &target, project };
     ensure!(
         access.saved.projects.contains(project) && !access.saved.access.of(project).deleting,
         "backup {id} has no project {project}: see `conclave backup list --backup {id}`"

@@ -50,7 +50,8 @@ pub async fn cluster(arguments: &RestoreArgs) -> Result<()> {
     let cluster = scratch.cluster();
     let text = format!(
         "Backup {id} is now cluster {cluster}, whose only host is {address}.\n\
-         Start that host, let other hosts join it, and repeat the revocations and deletions since the backup.\n\
+         Start that host, let other hosts join it, and repeat the deletions since the backup, and the revocations since the \
+         newest backup.\n\
          Webhooks, mail and services wait for `conclave backup allow-effects`."
     );
     let json = json!({ "backup": id, "cluster": cluster.to_string(), "host": address, "lost": losses });

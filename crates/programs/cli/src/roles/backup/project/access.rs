@@ -19,7 +19,7 @@ const CHANGE_WITHIN: Duration = Duration::from_secs(30);
 const REVOCATIONS_AT_ONCE: usize = 200;
 
 pub struct Access<'a> {
-    /// The table of the backup.
+    /// The table of the backup, with the revocations of later ones.
     pub saved: ClusterTable,
     pub target: &'a Connection,
     pub project: &'a ProjectId,

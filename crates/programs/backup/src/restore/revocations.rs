@@ -1,0 +1,101 @@
+//! Adds what later backups know to be revoked, so that a restore does not revive it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use bytes::Bytes;
+use conclave_cluster::ClusterTable;
+use conclave_proto::internal::v1::BackupRecords;
+use conclave_room::TableReads;
+use conclave_room::backup::room_keys;
+use conclave_types::{RoomUid, Timestamp};
+use futures::TryStreamExt;
+use prost::Message;
+
+use super::hold::apply;
+use crate::manifest::Entry;
+use crate::progress::note;
+use crate::repository::unless_damaged;
+use crate::tables::Tables;
+use crate::{Manifest, Repository};
+
+/// A backup's table with the revocations of later backups.
+pub struct Revoked {
+    pub table: ClusterTable,
+    /// The newest readable later backup of the same cluster.
+    newest: Option<Manifest>,
+}
+
+impl Revoked {
+    /// Takes each project's revocations from the newest backup that has the project: of the backup's own cluster, and of
+    /// each that was restored from it. A project may have been deleted before the last backup.
+    pub async fn find(repository: &Repository, backup: &Manifest) -> Result<Revoked> {
+        let mut revoked = Revoked { table: backup.table()?, newest: None };
+        let (mut seen, mut source) = (BTreeSet::new(), backup.id());
+        for id in repository.ids().await?.into_iter().rev().take_while(|id| *id != backup.id()) {
+            let later = unless_damaged(repository.manifest(&id).await)?.map_err(anyhow::Error::from);
+            let (table, later) = match later.and_then(|later| Ok((later.table()?, later))) {
+                Ok(read) => read,
+                Err(error) => {
+                    note(&format!("notice: the revocations of backup {id} cannot be read: {error:#}"));
+                    continue;
+                }
+            };
+            for project in &table.projects {
+                if revoked.table.shares_project(&table, project) && seen.insert((table.cluster, project.clone())) {
+                    revoked.table.add_revocations_of(&table, project, Timestamp(later.time_ms));
+                    source = source.max(id.clone());
+                }
+            }
+            if table.cluster == revoked.table.cluster {
+                revoked.newest.get_or_insert(later);
+            }
+        }
+        note(&format!("revocations are known up to backup {source}: repeat those that were made after its time"));
+        Ok(revoked)
+    }
+
+    /// Ends the room keys and invites in a restored store that have ended in the newest backup.
+    pub(super) async fn end_room_keys(&self, repository: &Repository, tables: &Tables<'_>) -> Result<()> {
+        let Some(newest) = &self.newest else { return Ok(()) };
+        match unless_damaged(self.compare_room_keys(repository, newest, tables).await)? {
+            Ok(()) => {}
+            Err(damage) => note(&format!("notice: room keys that were revoked later may work again: {damage}")),
+        }
+        Ok(())
+    }
+
+    async fn compare_room_keys(&self, repository: &Repository, newest: &Manifest, tables: &Tables<'_>) -> Result<()> {
+        let shard_of = |room: RoomUid| conclave_placement::shard_of(room.slot, self.table.shard_count());
+        // The rooms that have keys, and the end of their range of records, by its start.
+        let mut wanted = BTreeMap::new();
+        let mut rooms = repository.rooms(newest);
+        while let Some(room) = rooms.try_next().await? {
+            let room = room.uid.parse()?;
+            let range = room_keys::range(shard_of(room), room);
+            if tables.scan(&range.start, &range.end).next().is_some() {
+                wanted.insert(range.start, (range.end, room));
+            }
+        }
+        let overlaps = |first: &[u8], last: &[u8]| {
+            wanted.range(..=last.to_vec()).next_back().is_some_and(|(_, (end, _))| first < end.as_slice())
+        };
+        let mut later = BTreeMap::<Bytes, Bytes>::new();
+        let mut entries = repository.entries(newest);
+        while let Some(entry) = entries.try_next().await? {
+            if let Entry::Records { first, last, part, .. } = entry
+                && overlaps(&hex::decode(first)?, &hex::decode(last)?)
+            {
+                let records = BackupRecords::decode(&repository.read_part(&part).await?[..])?.records.into_iter();
+                let records = records.filter(|record| overlaps(&record.key, &record.key));
+                later.extend(records.map(|record| (record.key, record.value)));
+            }
+        }
+        for (_, room) in wanted.into_values() {
+            for operation in room_keys::later_ends(tables, &later, shard_of(room), room)? {
+                apply(tables, shard_of(room), operation)?;
+            }
+        }
+        Ok(())
+    }
+}
