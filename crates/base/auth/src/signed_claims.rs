@@ -317,16 +317,6 @@ mod tests {
         }
     }
 
-    /// A gateway of version 0.1.0 signs claims without the field `state`, which holds the permissions for key-value
-    /// state.
-    #[test]
-    fn claims_without_the_state_field_grant_no_access_to_key_value_state() {
-        let mut message = to_wire(&claims(), NOW);
-        message.rights.as_mut().expect("rights").state = None;
-        let rights = from_wire(message).expect("valid claims").rights;
-        assert_eq!(rights, Rights { state: PathRights::None, ..claims().rights });
-    }
-
     #[test]
     fn claims_signed_with_another_secret_are_rejected_as_forged() {
         let signed = sign_claims(&[8; 32], &claims(), NOW);

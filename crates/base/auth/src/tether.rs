@@ -29,9 +29,6 @@ pub enum Tether {
     RoomName { room: String, since_ms: u64 },
     /// Holds while the room exists, and the service runs in it with this `Service.token_epoch`.
     Service { room: String, uid: String, id: String, epoch: String },
-    /// Stands in for the tether that release 0.3.0 did not write. Holds while a service would still get such a token.
-    /// `api` is that grant as JSON, and empty if the service has passed its rights on.
-    EarlierService { room: String, identity: String, issued_ms: u64, api: String },
     /// Holds while the room exists, and the user's room grant has this id. Each change gives the grant a new one.
     Grant { room: String, uid: String, user: String, id: String },
     /// Holds until the link with this id has stored a file.
@@ -59,17 +56,14 @@ impl Tether {
     }
 
     pub fn is_of_container(&self) -> bool {
-        matches!(
-            self,
-            Tether::Mount { .. } | Tether::Share { .. } | Tether::Service { .. } | Tether::EarlierService { .. }
-        )
+        matches!(self, Tether::Mount { .. } | Tether::Share { .. } | Tether::Service { .. })
     }
 
     /// Returns the error for a credential whose tether no longer holds.
     pub fn refusal(&self) -> ApiError {
         ApiError::token_revoked(match self {
             Tether::Room { .. } | Tether::Mount { .. } | Tether::RoomName { .. } => "access to a deleted room",
-            Tether::Service { .. } | Tether::EarlierService { .. } => "token of a deleted, paused or changed service",
+            Tether::Service { .. } => "token of a deleted, paused or changed service",
             Tether::Share { .. } => "access to a project storage that no longer lists the room",
             Tether::Grant { .. } => "token of a deleted or changed room grant",
             Tether::Unspent { .. } => "used link for one upload",

@@ -1,8 +1,8 @@
 //! Creates and verifies participant tokens: JWTs signed with HS256 by a project key.
 //!
 //! The claims follow the token format of the MeshAgent product: `name` (participant), `sub` (project), `kid` (key),
-//! `grants`, `version`. Conclave also requires `exp`, unless the signing key is of the kind [`KeyKind::MeshAgent`]. The
-//! grants are:
+//! `grants`, `version`. Conclave also requires `exp`, unless the key's [`KeyKind`] is MeshAgent's or the operator's.
+//! The grants are:
 //! - `room`: limits the token to one room.
 //! - `room_prefix`: limits it to the rooms whose names start so. Without either, it covers every room of the project.
 //! - `role`: sets the participant's role. The default is `user`.
@@ -62,17 +62,23 @@ impl fmt::Debug for TokenKey {
 /// The origin of a signing key. Tokens are validated by slightly different rules for each origin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyKind {
-    /// The key that a cluster is created with. Its tokens follow the rules of version 0.1.0. Under those rules, an
-    /// empty list in place of a section of the token's `api` claim grants all permissions of that section.
+    /// The key that a cluster is created with.
     BuiltIn,
-    /// An API key. Its tokens may name the project by its UUID. No section of a token's `api` grant may be a JSON
-    /// array.
+    /// An API key. Its tokens may name the project by its UUID.
     ApiKey,
-    /// An API key that was created at feature level 4. In its tokens, a section that names one right grants no other.
-    StrictApiKey,
+    /// The key with which Conclave signs for operators and services. It follows the rules of `MeshAgent`, except that
+    /// it reads sections like `ApiKey`.
+    Operator,
     /// An API key for the libraries of the product MeshAgent. Tokens signed with it follow the same rules as for
-    /// `ApiKey`, but may omit `exp`. The `admin` section that those libraries write grants nothing.
+    /// `ApiKey`, but may omit `exp`. The `admin` section that those libraries write grants nothing. Only under this kind
+    /// of key does a section that names one right always grant the others.
     MeshAgent,
+}
+
+impl KeyKind {
+    fn signs_for_meshagent(self) -> bool {
+        matches!(self, KeyKind::Operator | KeyKind::MeshAgent)
+    }
 }
 
 /// Identifies a JWT in a list of revoked tokens.
@@ -291,8 +297,7 @@ struct TokenClaims {
     nbf: Option<NumericDate>,
 }
 
-/// An RFC 7519 time: seconds since the Unix epoch, possibly fractional. Conclave writes whole seconds, because gateways
-/// of version 0.1.0 reject fractions.
+/// An RFC 7519 time: seconds since the Unix epoch, possibly fractional. Conclave writes whole seconds.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(from = "f64")]
 struct NumericDate(Timestamp);

@@ -128,12 +128,6 @@ impl TestCluster {
         Ok(conclave_auth::mint(&key.map_err(|error| anyhow!(error.message))?, contents, self.now()))
     }
 
-    /// Signs any claims with the operator's key, as an earlier release's worker did.
-    pub fn sign(&self, project: &str, claims: &serde_json::Value) -> Result<String> {
-        let key = conclave_access::signing_key(&*self.host.table()?, &CLUSTER_TOKEN.parse()?, project, "operator");
-        Ok(key.ok_or_else(|| anyhow!("there is no project {project}"))?.sign(claims))
-    }
-
     pub fn now(&self) -> Timestamp {
         self.clock.wall()
     }

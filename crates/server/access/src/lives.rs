@@ -3,20 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_auth::delegation::Delegator;
-use conclave_auth::issue_time::{self, ISSUED_CLAIM};
-use conclave_auth::tether::{SERVICE_TOKEN_SECONDS, Tether};
+use conclave_auth::tether::Tether;
 use conclave_auth::token::unverified_claims;
-use conclave_auth::{AccessibleRooms, Claims};
+use conclave_auth::{AccessibleRooms, issue_time};
 use conclave_cluster::ClusterTable;
 use conclave_cluster::access::ProjectAccess;
 use conclave_proto::status::ApiError;
+use conclave_proto::v1::ErrorReason;
 use conclave_types::limits::MAX_EXCLUDED_ROOMS;
 use conclave_types::{ProjectId, Timestamp};
-use serde_json::Value;
 
 use crate::signing_keys::{is_console_key, is_operator_signing_key};
 use crate::{Credential, Identity};
+
+/// The `version` in the tokens that release 0.3.0 signed for containers. They last a year, and would outlive their
+/// service, because they have no tether. Tokens for people have Conclave's version instead.
+const VERSION_OF_UNTETHERED_SERVICES: &str = "0.56.0";
 
 /// The limits of a credential that only gateways apply.
 #[derive(Debug, Clone, Default)]
@@ -38,12 +40,7 @@ pub fn issue_time(table: &ClusterTable, project: &ProjectId, rooms: &AccessibleR
 
 impl Bounds {
     /// Reads the bounds of a verified participant token.
-    pub(crate) fn of_token(
-        token: &str,
-        kid: &str,
-        claims: &Claims,
-        delegators: &[Delegator],
-    ) -> Result<Bounds, ApiError> {
+    pub(crate) fn of_token(token: &str, kid: &str) -> Result<Bounds, ApiError> {
         let json = unverified_claims(token);
         let mut bounds = Bounds { issued: issue_time::of(&json), ..Bounds::default() };
         // Only Conclave has this key, so no tenant can make up tethers for the gateway to check.
@@ -51,47 +48,12 @@ impl Bounds {
             return Ok(bounds);
         }
         bounds.tethers.extend(Tether::of(&json)?);
-        if bounds.tethers.is_empty()
-            && let Some(tether) = earlier_service(&json, claims, delegators)
-        {
-            bounds.tethers.push(tether);
-        }
-        if json[ISSUED_CLAIM].is_null() && bounds.issued.0 == 0 && delegators.is_empty() {
-            bounds.issued = earlier_issue_time(claims);
+        if bounds.tethers.is_empty() && json["version"] == VERSION_OF_UNTETHERED_SERVICES {
+            let message = "the token is of a container from before release 0.4.0: pause and resume its service";
+            return Err(ApiError::new(ErrorReason::TokenInvalid, message));
         }
         Ok(bounds)
     }
-}
-
-/// Recognises the token of a service from release 0.3.0. Tokens for people have Conclave's version, and not MeshAgent's.
-fn earlier_service(json: &Value, claims: &Claims, delegators: &[Delegator]) -> Option<Tether> {
-    let api = &json["grants"].as_array()?.iter().find(|grant| grant["name"] == "api")?["scope"];
-    // No tenant sees the token with which a container's files move.
-    let is_of_mount =
-        api.as_object().is_some_and(|api| api.len() == 2 && api.contains_key("rooms") && api.contains_key("files"));
-    if json["version"] != "0.56.0" || (is_of_mount && claims.role == conclave_auth::Role::Tool) {
-        return None;
-    }
-    let room = claims.rooms.to_string();
-    Some(match delegators.first() {
-        Some(service) => Tether::EarlierService {
-            room,
-            identity: service.participant.clone(),
-            issued_ms: claims.expires.0,
-            api: String::new(),
-        },
-        None => Tether::EarlierService {
-            room,
-            identity: claims.participant.to_string(),
-            issued_ms: earlier_issue_time(claims).0,
-            api: api.to_string(),
-        },
-    })
-}
-
-/// Returns the end of the second in which release 0.3.0 signed a token for a service or a mount.
-fn earlier_issue_time(claims: &Claims) -> Timestamp {
-    Timestamp(claims.expires.0.saturating_sub((SERVICE_TOKEN_SECONDS - 1) * 1_000))
 }
 
 impl Identity {

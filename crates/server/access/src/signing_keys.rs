@@ -49,12 +49,9 @@ impl KeyLookup for SigningKeys<'_> {
     }
 
     fn kind(&self, kid: &str) -> KeyKind {
-        let key = self.table.access.key(kid).map(|(_, key)| key);
-        match key.map(ApiKeyRecord::format) {
+        match self.table.access.key(kid).map(|(_, key)| key.format()) {
             Some(ApiKeyFormat::Meshagent) => KeyKind::MeshAgent,
-            // This key also signs the tokens of services, which have MeshAgent's form.
-            None if is_operator_signing_key(kid) => KeyKind::MeshAgent,
-            Some(ApiKeyFormat::Conclave) if key.is_some_and(|key| key.strict_sections) => KeyKind::StrictApiKey,
+            None if is_operator_signing_key(kid) => KeyKind::Operator,
             Some(ApiKeyFormat::Conclave | ApiKeyFormat::Unspecified) => KeyKind::ApiKey,
             Some(ApiKeyFormat::BuiltIn) | None => KeyKind::BuiltIn,
         }
@@ -89,8 +86,7 @@ pub fn console_token(
     conclave_auth::mint(&key, spec, crate::issue_time(table, project, &spec.rooms, now))
 }
 
-/// Returns the name from which an API key's secret derives. That of a narrow key differs from its id, so a gateway of an
-/// earlier release, which would take the key for the project's owner, refuses it.
+/// Returns the name from which an API key's secret derives. Issued keys depend on it, so it must not change.
 pub(crate) fn secret_name(key: &ApiKeyRecord) -> String {
     if key.scopes.is_empty() { key.kid.clone() } else { format!("narrow.{}", key.kid) }
 }

@@ -103,6 +103,49 @@ impl Scene {
 }
 
 #[tokio::test]
+async fn token_of_a_container_is_refused_without_a_tether() {
+    let scene = Scene::new();
+    let key = crate::signing_key(&scene.table, &scene.cluster_token, "demo", "operator").unwrap();
+    let sub = conclave_auth::api_key::project_uuid(&key.project).to_string();
+    for (role, api) in [("agent", json!({"messaging": {}})), ("tool", json!({"rooms": {}, "files": {}}))] {
+        let grants = [("room", json!("lab")), ("role", json!(role)), ("api", api)];
+        let grants = grants.map(|(name, scope)| json!({"name": name, "scope": scope}));
+        let mut claims = json!({"name": "a", "sub": sub, "version": "0.56.0", "exp": 1_800_000_000, "grants": grants});
+        let error = scene.verify(&key.sign(&claims)).await.unwrap_err();
+        assert!(error.reason == ErrorReason::TokenInvalid && error.message.contains("pause and resume"), "{error}");
+        claims["conclave_tether"] = json!({"room": {"room": "lab", "uid": "1"}});
+        assert_eq!(scene.verify(&key.sign(&claims)).await.unwrap().bounds.tethers.len(), 1);
+        // Release 0.4.0 made up this tether for such a token.
+        let earlier = json!({"room": "lab", "identity": "a", "issued_ms": 0, "api": ""});
+        claims["conclave_tether"] = json!({"earlier_service": earlier});
+        assert_eq!(scene.refusal(&key.sign(&claims)).await, Some(ErrorReason::TokenInvalid));
+    }
+}
+
+#[tokio::test]
+async fn native_keys_of_every_age_read_sections_strictly() {
+    use conclave_proto::internal::v1::ApiKeyRecord;
+    use conclave_proto::internal::v1::change_access::Change;
+
+    let mut scene = Scene::new();
+    let record = ApiKeyRecord { kid: "a".repeat(32), strict_sections: false, ..Default::default() };
+    let change = conclave_cluster::access::ChangeAccess {
+        project: "demo".parse().unwrap(),
+        now: scene.now,
+        change: Change::CreateKey(record.clone()),
+    };
+    let applied = conclave_cluster::apply::apply(Some(&scene.table), &MetaCommand::ChangeAccess(change.into()));
+    let Ok(Applied::Changed(table)) = applied else { panic!("{applied:?}") };
+    scene.table = table;
+    for kid in [&record.kid, "first", "operator"] {
+        let key = crate::signing_key(&scene.table, &scene.cluster_token, "demo", kid).unwrap();
+        let grants = json!([{"name": "api", "scope": {"queues": {"send": []}, "rooms": {"read": true}}}]);
+        let token = key.sign(&json!({"name": "ada", "sub": "demo", "exp": 1_800_000_000, "grants": grants}));
+        assert_eq!(scene.verify(&token).await.unwrap().claims.rights.to_scopes(), ["rooms.read"], "{kid}");
+    }
+}
+
+#[tokio::test]
 async fn cached_credential_is_refused_in_another_cluster() {
     let mut scene = Scene::new();
     let operator = scene.operator();

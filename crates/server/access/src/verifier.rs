@@ -158,7 +158,7 @@ fn verify_token(token: &str, kid: String, keys: &SigningKeys<'_>, now: Timestamp
         return Ok(Identity::new(claims, Credential::OperatorToken));
     }
     let delegators = delegators_of(token)?;
-    let bounds = Bounds::of_token(token, &kid, &claims, &delegators)?;
+    let bounds = Bounds::of_token(token, &kid)?;
     Ok(Identity {
         claims: claims.into(),
         credential: Credential::Token { kid, id: TokenId::of(token), delegators },

@@ -3,10 +3,9 @@
 use conclave_auth::meter::Pending;
 use conclave_auth::tether::{Tether, Tethers};
 use conclave_containers::is_shared_with;
+use conclave_edge::Edge;
 use conclave_edge::containers::PROJECT_STORAGE;
-use conclave_edge::{Edge, last_path_segment};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::Room;
 use conclave_records::links::Links;
 use conclave_records::{Result, rooms};
 use serde_json::Value;
@@ -67,26 +66,7 @@ impl ClusterTethers {
                         .await?
                         .is_some_and(|service| tokens::are_valid(&service, uid, epoch))
             }
-            Tether::EarlierService { room, identity, issued_ms, api } => {
-                let Some(room) = self.room_or_alias(project, room).await? else { return Ok(false) };
-                let services = RoomServices::open(edge, project, &last_path_segment(&room.name)).all().await?;
-                services.iter().any(|service| tokens::fits_earlier(service, &room, identity, *issued_ms, api))
-            }
         })
-    }
-
-    /// Also finds a room that MeshAgent's edge has renamed, whose tokens have the new name.
-    async fn room_or_alias(&self, project: &str, name: &str) -> Result<Option<Room>> {
-        let actor = &self.0.own_actor(project);
-        if let Some(room) = rooms::present(actor, name).await? {
-            return Ok(Some(room));
-        }
-        let alias =
-            Box::pin(self.0.project_room(project, "meshagent").get::<Value>(&format!("aliases/{name}"))).await?;
-        match alias.as_ref().and_then(|alias| alias.value["room"].as_str().zip(alias.value["uid"].as_str())) {
-            Some((room, uid)) => rooms::find(actor, room, uid).await,
-            None => Ok(None),
-        }
     }
 }
 

@@ -3,8 +3,7 @@
 use conclave_auth::tether::Tether;
 use conclave_containers::sign_token;
 use conclave_edge::Actor;
-use conclave_proto::v1::{Room, Service};
-use conclave_records::fields::ms_of;
+use conclave_proto::v1::Service;
 use conclave_records::{Result, rooms};
 use serde_json::{Value, json};
 
@@ -32,17 +31,6 @@ pub fn settings(spec: &Spec) -> Value {
 /// True if the tokens with this epoch are valid in the room with this uid.
 pub fn are_valid(service: &Service, room_uid: &str, epoch: &str) -> bool {
     serves(service, room_uid) && !service.paused && service.token_epoch == epoch
-}
-
-/// True if release 0.3.0 can have signed such a token for the service as it is now.
-pub fn fits_earlier(service: &Service, room: &Room, identity: &str, issued_ms: u64, api: &str) -> bool {
-    let Ok(spec) = Spec::of(service) else { return false };
-    let api = serde_json::from_str::<Value>(api).ok();
-    let fits =
-        |token: &Token| token.identity == identity && (api.is_none() || token.api.is_none() || api_of(token) == api);
-    let has_default = spec.container.is_some() && id_of(service) == identity;
-    let is_older = [service.create_time, room.create_time].into_iter().all(|time| ms_of(time) <= Some(issued_ms));
-    are_valid(service, &room.uid, "") && is_older && (has_default || spec.tokens().any(fits))
 }
 
 fn api_of(token: &Token) -> Option<Value> {

@@ -1,8 +1,7 @@
 //! Converts between `Rights` and the newer sections of a token's `api` claim: files, calls, secrets, keys and mesh.
-//! Version 0.1.0 ignored these sections.
 //!
-//! Version 0.1.0 accepted tokens with any content in these sections. A value of the wrong type therefore does not make
-//! the token invalid; its section only grants nothing. Unknown fields are refused earlier, by `check_fields`.
+//! A value of the wrong type does not make the token invalid; its section only grants nothing. Unknown fields are
+//! refused earlier, by `check_fields`.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

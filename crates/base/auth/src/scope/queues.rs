@@ -24,7 +24,7 @@ pub(super) struct QueuesSection {
     submit: Option<Names>,
     #[serde(skip_serializing_if = "Option::is_none")]
     list_only: Names,
-    /// True if a name that ends in `*` is a prefix. Tokens of earlier releases mean such a name literally.
+    /// True if a name that ends in `*` is a prefix. Otherwise such a name is literal.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     patterns: bool,
 }
@@ -53,7 +53,7 @@ impl QueuesSection {
         })
     }
 
-    /// Writes the newer fields only where they grant something, because earlier releases refuse them.
+    /// Writes `send`, `receive` and `list` always, and the other fields only where they grant something.
     pub fn of(QueueRights { send, submit, receive, read, list, list_only }: &QueueRights) -> QueuesSection {
         let if_granted = |queues: &Queues| (*queues != Queues::None).then(|| names(queues));
         QueuesSection {

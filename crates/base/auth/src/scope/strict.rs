@@ -11,12 +11,14 @@ const OPEN_FIELDS: &[(&str, &[&str], &[&str])] = &[
     ("agents", &["use_tools", "register_public_toolkit"], &[]),
 ];
 
-/// Returns the grant with a denial for each such field. A section that is empty or only denies stays as it is.
+/// Returns the grant with a denial for each such field. A section that is empty or has only `false` stays as it is.
+///
+/// An empty list names its right. Otherwise a list that loses its last name would grant all other rights.
 pub(crate) fn with_denials(api: &Value) -> Value {
     let mut api = api.clone();
     for (name, switches, lists) in OPEN_FIELDS {
         let Some(section) = api.get_mut(name).and_then(Value::as_object_mut) else { continue };
-        if section.iter().all(|(field, value)| field == "patterns" || *value == false || *value == json!([])) {
+        if section.iter().all(|(field, value)| field == "patterns" || *value == false) {
             continue;
         }
         if section.contains_key("allowed_toolkits") {

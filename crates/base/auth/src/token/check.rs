@@ -52,11 +52,11 @@ impl TokenClaims {
         if self.sub != project.as_str() && (kind == KeyKind::BuiltIn || self.sub != project_uuid(project).to_string()) {
             return Err(bad("sub", &format!("must be the project of the key, {project}")));
         }
-        if self.exp.is_none() && kind != KeyKind::MeshAgent {
+        if self.exp.is_none() && !kind.signs_for_meshagent() {
             return Err(bad("exp", "is required"));
         }
         let mut sections = self.only("api")?.and_then(|api| api.scope.as_object()).into_iter().flatten();
-        match sections.find(|(_, section)| section.is_array() && kind != KeyKind::BuiltIn) {
+        match sections.find(|(_, section)| section.is_array()) {
             Some((name, _)) => Err(bad(&format!("api.{}", shortened(name)), "must be an object, and not a list")),
             None => Ok(()),
         }
@@ -103,7 +103,7 @@ impl TokenClaims {
         let Some(Grant { scope: api, .. }) = self.only("api")? else { return Ok(Rights::default()) };
         check_fields(api)?;
         let implied = rights(api, kind)?;
-        if kind != KeyKind::StrictApiKey {
+        if kind == KeyKind::MeshAgent {
             return Ok(implied);
         }
         let named = rights(&with_denials(api), kind)?;
@@ -158,7 +158,7 @@ fn rights(api: &Value, kind: KeyKind) -> Result<Rights, TokenError> {
     let mut rights =
         scope.rights().ok_or_else(|| bad("api.queues", "must list names of 1 to 128 bytes without '/'"))?;
     // In MeshAgent, `admin` is one section beside the others, and does not include them.
-    rights.admin &= kind != KeyKind::MeshAgent || is_in_conclave_format(api);
+    rights.admin &= !kind.signs_for_meshagent() || is_in_conclave_format(api);
     Ok(rights)
 }
 
@@ -193,11 +193,14 @@ mod tests {
             .join(" "))
     }
 
+    const NATIVE_KINDS: [KeyKind; 3] = [KeyKind::BuiltIn, KeyKind::ApiKey, KeyKind::Operator];
+
+    fn granted(kind: KeyKind, api: &Value) -> String {
+        scopes(kind, "api", api.clone(), Value::Null).unwrap()
+    }
+
     #[test]
-    fn under_a_strict_key_a_section_grants_only_what_it_names() {
-        let both = |api: &Value| {
-            [KeyKind::StrictApiKey, KeyKind::ApiKey].map(|kind| scopes(kind, "api", api.clone(), Value::Null).unwrap())
-        };
+    fn under_a_native_key_a_section_grants_only_what_it_names() {
         for (api, named) in [
             (json!({"queues": {"send": ["prompts"]}}), "queues.send=prompts"),
             (json!({"queues": {"receive": null}}), "queues.receive"),
@@ -206,19 +209,36 @@ mod tests {
             (json!({"rooms": {"read": true}}), "rooms.read"),
             (json!({"calls": {"call": ["a"]}}), "calls.call=a"),
             (json!({"agents": {"allowed_toolkits": ["a"]}}), "calls.call=a"),
+            (json!({"queues": {"send": []}}), ""),
+            (json!({"queues": {"receive": [], "list": false}}), ""),
+            (json!({"queues": {"read": [], "patterns": true}}), ""),
+            (json!({"calls": {"call": []}}), ""),
+            (json!({"agents": {"allowed_toolkits": []}}), ""),
         ] {
-            let [strict, earlier] = both(&api);
-            assert_eq!(strict, named);
-            assert!(earlier.len() > named.len(), "{earlier}");
+            assert_eq!(NATIVE_KINDS.map(|kind| granted(kind, &api)), [named; 3], "{api}");
+            assert!(granted(KeyKind::MeshAgent, &api).len() > named.len(), "{api}");
         }
-        let [strict, earlier] = both(&json!({"rooms": {}, "queues": {"send": []}, "messaging": {"send": false}}));
-        assert_eq!(strict, earlier);
+    }
+
+    #[test]
+    fn section_that_is_empty_or_has_only_false_grants_the_rest() {
+        let api = json!({"rooms": {}, "queues": {"list": false}, "calls": {"serve": false}});
+        let rest = "rooms.read rooms.list queues.send queues.receive calls.call";
+        assert_eq!(NATIVE_KINDS.map(|kind| granted(kind, &api)), [rest; 3]);
+    }
+
+    #[test]
+    fn empty_list_in_place_of_a_section_is_refused() {
+        for kind in NATIVE_KINDS {
+            let error = scopes(kind, "api", json!({"queues": []}), Value::Null).unwrap_err();
+            assert_eq!(error, bad("api.queues", "must be an object, and not a list"));
+        }
     }
 
     #[test]
     fn token_in_meshagents_form_keeps_its_meaning_only_with_a_version() {
         let sub = project_uuid(&"acme".parse().unwrap()).to_string();
-        let with = |more| scopes(KeyKind::StrictApiKey, "api", json!({"queues": {"list": true}}), more);
+        let with = |more| scopes(KeyKind::ApiKey, "api", json!({"queues": {"list": true}}), more);
         assert_eq!(with(json!({"sub": sub, "version": "0.56.0"})).unwrap(), "queues.list queues.send queues.receive");
         assert!(with(json!({"sub": sub})).is_err());
     }
@@ -226,7 +246,7 @@ mod tests {
     #[test]
     fn each_scope_can_be_granted_by_its_name() {
         for scope in crate::scope_names::SCOPES.split(", ").filter(|scope| *scope != "read") {
-            assert_eq!(scopes(KeyKind::StrictApiKey, "scopes", json!([scope]), Value::Null).unwrap(), scope);
+            assert_eq!(scopes(KeyKind::ApiKey, "scopes", json!([scope]), Value::Null).unwrap(), scope);
         }
     }
 

@@ -109,7 +109,7 @@ fn token_created_by_another_library_is_accepted() {
     claims["team"] = json!("research");
     claims["aud"] = json!("anybody");
     let claims = verify(&hs256(&claims), &keys(), NOW).expect("a valid token");
-    assert!(claims.may_send_to_queue(&"jobs".parse().expect("a queue")) && claims.may_list_queues());
+    assert!(claims.may_send_to_queue(&"jobs".parse().expect("a queue")) && !claims.may_list_queues());
     assert!(!claims.may_send_to_queue(&"more".parse().expect("a queue")) && !claims.may_read_rooms());
     assert!(claims.may_broadcast() && claims.may_list_participants());
     assert!(claims.may_send_messages() && claims.may_read_messages());
@@ -197,7 +197,7 @@ fn exp_and_nbf_claims_with_fractional_seconds_are_accepted() {
     assert_eq!(verify(&token, &keys(), NOW.plus_ms(60_250)), Err(TokenError::Expired));
     let minted = mint(&key("first", "acme", 1), &spec(), NOW.plus_ms(1));
     let claims: Value = jsonwebtoken::dangerous::insecure_decode_claims(&minted).expect("claims");
-    assert_eq!(claims["exp"], json!(1_700_003_601), "gateways of version 0.1.0 read whole seconds only");
+    assert_eq!(claims["exp"], json!(1_700_003_601));
 }
 
 #[test]
@@ -345,7 +345,7 @@ fn debug_output_of_a_signing_key_omits_the_secret() {
     assert!(!format!("{:?}", key("first", "acme", 77)).contains("77"));
 }
 
-const KEY_KINDS: [KeyKind; 3] = [KeyKind::BuiltIn, KeyKind::ApiKey, KeyKind::MeshAgent];
+const KEY_KINDS: [KeyKind; 4] = [KeyKind::BuiltIn, KeyKind::ApiKey, KeyKind::Operator, KeyKind::MeshAgent];
 
 /// A key lookup that returns the usual test keys, all of one kind.
 struct KeysOfKind(KeyKind);
@@ -371,7 +371,7 @@ fn admin_section_grants_nothing_if_switched_off_or_written_for_meshagent() {
             let api = json!({"admin": admin, "sync": {"paths": [{"path": "a", "read_only": true}]}});
             let claims = verify_grants(kind, json!([{"name": "api", "scope": api}])).expect("a valid token");
             let reader = Rights::from_scopes(&["sync.read=a"]).expect("a scope");
-            let expected = Rights { admin: is_on && kind != KeyKind::MeshAgent, ..reader };
+            let expected = Rights { admin: is_on && matches!(kind, KeyKind::BuiltIn | KeyKind::ApiKey), ..reader };
             assert_eq!(claims.rights, expected, "{kind:?}: {api}");
         }
     }

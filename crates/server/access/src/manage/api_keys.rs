@@ -40,10 +40,10 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateApiKeyRequest) -> Res
         return Err(ApiError::field_invalid("format", "must be API_KEY_FORMAT_CONCLAVE or API_KEY_FORMAT_MESHAGENT"));
     }
     let lifetime_ms = parse_bounded_duration_ms("ttl", ttl, 1, MAX_LIFETIME_DAYS)?;
-    let strict_sections = ctx.table.feature_level >= FeatureLevel(4);
     let settings = ApiKeyRecord {
         display_name,
-        strict_sections,
+        // Only gateways of release 0.4.0 read this.
+        strict_sections: true,
         format,
         operator,
         scopes,
@@ -119,7 +119,6 @@ fn check_narrowing(ctx: &Context<'_>, request: &v1::CreateApiKeyRequest) -> Resu
     if request.operator || request.format() == ApiKeyFormat::Meshagent {
         return Err(ApiError::field_invalid("scopes", "must be empty for an operator's key and in MeshAgent's format"));
     }
-    // An older host would drop the scopes from its copy of the cluster table.
     let needed = Method { name: "a narrow key", ..v1::RevokeInRoomRequest::METHOD };
     if ctx.table.feature_level < needed.feature_level { Err(ApiError::not_yet_available(&needed, &[])) } else { Ok(()) }
 }

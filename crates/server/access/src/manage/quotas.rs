@@ -15,7 +15,6 @@ pub(super) fn put(ctx: &Context<'_>, request: v1::PutQuotaRequest) -> Result<Pla
     let quota = v1::Quota { update_time: Some(timestamp(ctx.now)), ..request.quota.unwrap_or_default() };
     check_subject(ctx, "quota.subject", &quota.subject)?;
     check_limits(&quota)?;
-    // An older host would drop the budget from its copy of the cluster table.
     let needed =
         Method { name: "a budget of model tokens", feature_level: FeatureLevel(4), ..v1::PutQuotaRequest::METHOD };
     if has_budget(&quota) && ctx.table.feature_level < needed.feature_level {
