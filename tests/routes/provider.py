@@ -32,7 +32,8 @@ def settings():
     public = subprocess.check_output(["openssl", "pkey", "-pubout", "-outform", "DER"], input=KEY)[-32:]
     jwks = json.dumps({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": encode(public)}]})
     rule = {"scopes": ["rooms.read"], "room": "lobby"}
-    return {"issuer": ISSUER, "audience": "site", "client_id": "site", "jwks": jwks, "rules": [rule]}
+    site = {"issuer": ISSUER, "audience": "site", "client_id": "site"}
+    return site | {"jwks": jwks, "participant_prefix": "-", "rules": [rule]}
 
 
 class Handler(BaseHTTPRequestHandler):

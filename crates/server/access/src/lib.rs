@@ -19,7 +19,6 @@ mod system;
 mod tests;
 mod verifier;
 
-pub use conclave_oidc::guard as provider_guard;
 pub use identity::{Credential, Identity};
 pub use lives::{Bounds, issue_time};
 pub use signing_keys::{console_token, operator_token, signing_key, signing_key_for_operator};

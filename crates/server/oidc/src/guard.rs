@@ -1,10 +1,7 @@
-//! Keeps gateways of feature level 2 from using settings that they would misread.
+//! Reads the settings that releases 0.3.0 and 0.4.0 stored, and that their command lines send.
 //!
-//! The cluster's feature level covers only hosts. An old gateway ignores unknown fields and finds no claim at a JSON
-//! pointer, so it could accept another audience or key, or skip a narrow rule for a wide one.
-//!
-//! Such settings are therefore sent and stored with a guard: a first rule that matches every token and has an unknown
-//! role. An old gateway refuses to store that rule, and refuses every token that matches it.
+//! Those releases put a **guard** before the rules of settings that need feature level 3: a rule that matches every
+//! token and has an unknown role.
 
 use conclave_auth::Rank;
 use conclave_proto::v1::{IdentityProvider, IdentityRule};
@@ -12,7 +9,7 @@ use conclave_proto::v1::{IdentityProvider, IdentityRule};
 use crate::rules::{claims_of_rule, rank_of_rule};
 
 /// Role of the guard. Cluster tables store this text, so it must not change.
-const GUARD_ROLE: &str = "needs-a-gateway-of-feature-level-3";
+pub const GUARD_ROLE: &str = "needs-a-gateway-of-feature-level-3";
 
 /// Returns the first field whose value needs feature level 3.
 pub fn field_of_level_3(provider: &IdentityProvider) -> Option<&'static str> {
@@ -26,14 +23,6 @@ pub fn field_of_level_3(provider: &IdentityProvider) -> Option<&'static str> {
         ("rules", provider.rules.iter().any(|rule| rank_of_rule(rule) > Rank::Participant)),
     ];
     fields.into_iter().find_map(|(field, is_new)| is_new.then_some(field))
-}
-
-/// Adds the guard if the settings need it.
-pub fn with_guard(mut provider: IdentityProvider) -> IdentityProvider {
-    if field_of_level_3(&provider).is_some() {
-        provider.rules.insert(0, IdentityRule { role: GUARD_ROLE.into(), ..Default::default() });
-    }
-    provider
 }
 
 /// Returns the settings as the operator wrote them.

@@ -7,6 +7,7 @@ use conclave_types::{NameError, ParticipantName, ProjectId, Timestamp};
 use serde_json::Value;
 
 use crate::guard::configured_rules;
+use crate::names::{escape_subject, is_email, name_claim};
 use crate::token::{JsonObject, as_list, find_claim};
 
 /// Converts a provider's token to Conclave's claims, using the provider's first rule that matches the token.
@@ -52,7 +53,7 @@ pub fn role(rule: &IdentityRule) -> Option<Role> {
 }
 
 fn participant(token: &JsonObject, provider: &IdentityProvider) -> Result<ParticipantName, ApiError> {
-    let claim = if provider.participant_claim.is_empty() { "sub" } else { provider.participant_claim.as_str() };
+    let claim = name_claim(provider);
     let name = find_claim(token, claim).and_then(Value::as_str).filter(|name| !name.is_empty());
     let name = name.ok_or_else(|| invalid(format!("the token needs the participant's name in its claim {claim}")))?;
     if is_unverified_email(claim, token, provider) {
@@ -62,24 +63,17 @@ fn participant(token: &JsonObject, provider: &IdentityProvider) -> Result<Partic
              verify the address, or set the provider's email_verified_claim"
         )));
     }
-    // Only `sub` is escaped, because the provider assigns it. A user who can choose a name could choose the escaped
-    // form of another user's name.
-    let name = if claim == "sub" { escape_slashes(name) } else { name.to_owned() };
+    // Only `sub` is escaped, because the provider assigns it. Users can choose other claims.
+    let name = if claim == "sub" { escape_subject(name) } else { name.to_owned() };
     format!("{}{name}", provider.participant_prefix).parse().map_err(|NameError { rule, .. }| {
         invalid(format!("the token's claim {claim} is not a valid participant name: with its prefix, the name {rule}"))
     })
 }
 
-/// Percent-encodes a name that contains `/`. Other names stay as they are, because rooms and revocations store them.
-fn escape_slashes(name: &str) -> String {
-    if name.contains('/') { name.replace('%', "%25").replace('/', "%2F") } else { name.to_owned() }
-}
-
 /// True if `claim` names the email address and the token does not prove that its user owns the address.
 fn is_unverified_email(claim: &str, token: &JsonObject, provider: &IdentityProvider) -> bool {
-    let is_email = matches!(claim, "email" | "/email") || claim.starts_with("/email/");
     // Some providers write the string "true" instead of a boolean. `equals` accepts both.
-    is_email && !find_claim(token, email_verified_claim(provider)).is_some_and(|proof| equals(proof, "true"))
+    is_email(claim) && !find_claim(token, email_verified_claim(provider)).is_some_and(|proof| equals(proof, "true"))
 }
 
 fn email_verified_claim(provider: &IdentityProvider) -> &str {

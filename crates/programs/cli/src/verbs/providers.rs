@@ -5,7 +5,6 @@ mod file;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use conclave_access::provider_guard::{field_of_level_3, with_guard};
 use conclave_proto::v1;
 use serde_json::{Value, json};
 
@@ -35,18 +34,10 @@ async fn put(flags: &ProjectFlags, id: &str, path: &Path) -> Result<()> {
     for rule in &settings.rules {
         super::notices::report_scopes(&rule.scopes);
     }
-    let new_field = field_of_level_3(&settings);
-    let identity_provider = Some(with_guard(settings));
     let project = ProjectClient::connect(flags).await?;
-    let request = v1::PutIdentityProviderRequest { name: provider_name(&project, id), identity_provider };
-    let stored = match (project.client.put_identity_provider(request).await, new_field) {
-        // An old gateway refuses the guard, which is the first rule.
-        (Err(error), Some(field)) if error.to_string().contains("rules[0].role") => {
-            let remedy = format!("if the first rule's role is valid, upgrade the gateway: it is too old for {field}");
-            return Err(anyhow::Error::from(error).context(remedy));
-        }
-        (answer, _) => answer?.identity_provider,
-    };
+    let request =
+        v1::PutIdentityProviderRequest { name: provider_name(&project, id), identity_provider: Some(settings) };
+    let stored = project.client.put_identity_provider(request).await?.identity_provider;
     let stored = stored.context("the answer has no identity provider")?;
     match flags.client.output {
         Output::Json => print::text(&print::document(&file::to_json(&stored))?),

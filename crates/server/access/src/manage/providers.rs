@@ -1,8 +1,8 @@
 //! Adds, removes and lists identity providers.
 
 use conclave_auth::Rank;
-use conclave_oidc::guard::{field_of_level_3, with_guard, without_guard};
-use conclave_oidc::rank_of_rule;
+use conclave_oidc::guard::{field_of_level_3, without_guard};
+use conclave_oidc::{prefix_to_store, rank_of_rule};
 use conclave_proto::internal::v1::ProviderRecord;
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::status::ApiError;
@@ -19,19 +19,20 @@ pub(super) fn put(ctx: &Context<'_>, request: v1::PutIdentityProviderRequest) ->
     let (project, id) = ctx.child(&request.name, COLLECTION)?;
     let settings =
         request.identity_provider.ok_or_else(|| ApiError::field_invalid("identity_provider", "must be set"))?;
-    let settings = v1::IdentityProvider { name: request.name, ..without_guard(&settings) };
+    let mut settings = v1::IdentityProvider { name: request.name, ..without_guard(&settings) };
     if settings.encoded_len() > MAX_SETTINGS_BYTES {
         return Err(ApiError::too_large("identity_provider", MAX_SETTINGS_BYTES, settings.encoded_len()));
     }
     conclave_oidc::check_settings(&settings)?;
-    // An older host would drop the new fields from its copy of the cluster table.
     if let Some(field) = field_of_level_3(&settings).filter(|_| ctx.table.feature_level < FeatureLevel(3)) {
         let field = format!("identity_provider.{field}");
         let message = format!("this value of {field} needs feature level 3: upgrade all hosts and gateways first");
         let error = ApiError::new(v1::ErrorReason::NotYetAvailable, message).with("method", "PutIdentityProvider");
         return Err(error.with("field", field).with("feature_level", FeatureLevel(3)));
     }
-    let record = ProviderRecord { id, settings: Some(with_guard(settings.clone())) };
+    let stored = ctx.table.access.of(&project).providers.get(&id);
+    settings.participant_prefix = prefix_to_store(&settings, stored.map(AsRef::as_ref));
+    let record = ProviderRecord { id, settings: Some(settings.clone()) };
     let (command, _) = ctx.change(&project, Change::PutProvider(record))?;
     Ok(Plan::new(command, v1::PutIdentityProviderResponse { identity_provider: Some(settings) }))
 }

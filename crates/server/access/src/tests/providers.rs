@@ -1,7 +1,7 @@
 //! Tests how identity providers are stored and found.
 
 use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role};
-use conclave_oidc::guard::with_guard;
+use conclave_oidc::guard::GUARD_ROLE;
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::FeatureLevel;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
@@ -22,6 +22,7 @@ fn settings() -> v1::IdentityProvider {
         issuer: ISSUER.into(),
         audience: "app".into(),
         audience_claim: "client_id".into(),
+        participant_prefix: "sso:".into(),
         jwks: json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": PUBLIC_KEY}]}).to_string(),
         rules: vec![v1::IdentityRule::default()],
         ..Default::default()
@@ -43,11 +44,13 @@ async fn only_new_settings_need_feature_level_3() {
 }
 
 #[tokio::test]
-async fn guard_is_stored_once_and_not_listed() {
+async fn guard_of_a_released_command_line_is_not_stored() {
     let mut scene = Scene::new();
-    for sent in [settings(), with_guard(settings())] {
+    let mut guarded = settings();
+    guarded.rules.insert(0, v1::IdentityRule { role: GUARD_ROLE.into(), ..Default::default() });
+    for sent in [settings(), guarded] {
         put(&mut scene, sent).await.unwrap();
-        assert_eq!(scene.table.access.provider(ISSUER, "app").unwrap().2.rules.len(), 2);
+        assert_eq!(scene.table.access.provider(ISSUER, "app").unwrap().2.rules.len(), 1);
         let request = v1::ListIdentityProvidersRequest { parent: DEMO.into() };
         assert_eq!(scene.call(&scene.operator(), request).await.unwrap().identity_providers, [settings()]);
     }
@@ -67,6 +70,23 @@ async fn provider_is_found_only_by_its_audience_claim() {
     assert!(error.reason == ErrorReason::TokenInvalid && error.message.contains("audience_claim"), "{error}");
 }
 
+#[tokio::test]
+async fn same_subject_of_two_providers_has_two_names_that_survive_a_put() {
+    let mut scene = Scene::new();
+    let key = EncodingKey::from_ed_der(&hex::decode(PRIVATE_KEY).unwrap());
+    let mut names = Vec::new();
+    for (id, prefix) in [("staff", ""), ("customers", ""), ("plain", "-"), ("staff", ""), ("plain", "")] {
+        let (name, issuer) = (format!("{DEMO}/identityProviders/{id}"), format!("{ISSUER}/{id}"));
+        let claims = json!({"iss": issuer, "sub": "1001", "exp": 1_800_000_000, "client_id": "app"});
+        let provider = v1::IdentityProvider { name, issuer, participant_prefix: prefix.into(), ..settings() };
+        put(&mut scene, provider).await.unwrap();
+        let token = jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), &claims, &key).unwrap();
+        names.push(scene.call(&token, v1::GetCallerRequest {}).await.unwrap().caller.unwrap().participant);
+    }
+    assert!(names[0] != names[1] && names[..2].iter().all(|name| name.starts_with("id.invalid-")), "{names:?}");
+    assert_eq!(names[2..], ["1001", &names[0], "1001"]);
+}
+
 /// Returns settings in which the person with a scope's name gets that scope.
 fn with_ranks() -> v1::IdentityProvider {
     let rule = |scope: &str| v1::IdentityRule {
@@ -76,6 +96,7 @@ fn with_ranks() -> v1::IdentityProvider {
     };
     v1::IdentityProvider {
         client_id: "web".into(),
+        participant_prefix: "-".into(),
         rules: ["admin", "project", "operator"].map(rule).into(),
         ..settings()
     }

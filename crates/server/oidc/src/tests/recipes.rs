@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 
 use super::provider::{NOW_SECONDS, TestProvider, merged};
 use crate::check_settings;
-use crate::guard::with_guard;
 
 const PAGE: &str = include_str!("../../../../../docs/identity-providers.md");
 
@@ -55,7 +54,7 @@ async fn check(title: &str, claims: Value, name: &str, changes: &[(Value, Option
     check_settings(&recipe).unwrap();
     let rights = Rights::from_scopes(&recipe.rules[0].scopes).unwrap();
     // With the keys in the settings, nothing is fetched from the real provider.
-    provider.settings = with_guard(IdentityProvider { jwks, jwks_uri: String::new(), ..recipe });
+    provider.settings = IdentityProvider { jwks, jwks_uri: String::new(), ..recipe };
     let claims = merged(claims, json!({"exp": NOW_SECONDS + 1}));
     let admitted = provider.verify(&provider.key.sign(&claims)).await.unwrap();
     assert_eq!(admitted.participant.as_str(), name);

@@ -97,9 +97,10 @@ async fn participant_claim_must_be_a_valid_name_and_an_email_must_be_verified() 
 }
 
 #[tokio::test]
-async fn subject_is_escaped_only_if_it_has_a_slash() {
+async fn subject_is_escaped_only_if_it_has_a_slash_or_an_escaped_one() {
     let provider = TestProvider::start().await;
-    for (subject, name) in [("a/b/c", "a%2Fb%2Fc"), ("a/b%2Fc", "a%2Fb%252Fc"), ("100%", "100%")] {
+    for (subject, name) in [("a/b/c", "a%2Fb%2Fc"), ("a/b%2Fc", "a%2Fb%252Fc"), ("a%2Fb", "a%252Fb"), ("100%", "100%")]
+    {
         let claims = provider.verify(&provider.token(json!({"sub": subject}))).await.unwrap();
         assert_eq!(claims.participant.as_str(), name);
     }

@@ -94,9 +94,9 @@ async fn key_set_in_the_settings_replaces_the_published_keys() {
 #[tokio::test]
 async fn guarded_settings_admit_no_token_once_their_new_field_is_dropped() {
     let mut provider = TestProvider::start().await;
-    assert_eq!(crate::guard::with_guard(provider.settings.clone()), provider.settings);
     provider.settings.audience_claim = "azp".into();
-    provider.settings = crate::guard::with_guard(provider.settings.clone());
+    let guard = conclave_proto::v1::IdentityRule { role: crate::guard::GUARD_ROLE.into(), ..Default::default() };
+    provider.settings.rules.insert(0, guard);
     let token = provider.token(json!({"azp": "rooms"}));
     assert_eq!(provider.refusal(&token).await, None);
     provider.settings.audience_claim.clear();

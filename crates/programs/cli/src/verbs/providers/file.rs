@@ -48,7 +48,7 @@ pub fn to_json(provider: &v1::IdentityProvider) -> Value {
         "participant_claim": provider.participant_claim, "participant_prefix": provider.participant_prefix,
         "rules": provider.rules.iter().map(rule).collect::<Value>(),
     });
-    // Older versions refuse a file with these fields, so they appear only if they are set.
+    // These fields are rare, and appear only if they are set.
     for (field, value) in [
         ("audience_claim", &provider.audience_claim),
         ("email_verified_claim", &provider.email_verified_claim),
