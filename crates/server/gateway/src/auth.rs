@@ -14,7 +14,6 @@ use conclave_access::{Credential, Identity, Verified, Verifier};
 use conclave_auth::{EdgeGrant, Rank, RootKey};
 use conclave_cluster::{ClusterTable, MetaClient, TableWatch};
 use conclave_proto::status::ApiError;
-use conclave_types::FeatureLevel;
 use tokio::sync::watch;
 
 use crate::core::Core;
@@ -83,11 +82,6 @@ impl Authority {
         if self.revocations.table.borrow().is_none() {
             self.wait_for_table(KEYS_TIMEOUT, |_| true).await;
         }
-    }
-
-    /// Returns the feature level from the cluster table.
-    pub fn feature_level(&self) -> FeatureLevel {
-        self.table().map_or(FeatureLevel::FIRST, |table| table.feature_level)
     }
 
     /// Verifies a credential of any kind. A room key is looked up on every call, so that revoking the key takes effect

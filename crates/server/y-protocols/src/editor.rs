@@ -22,8 +22,6 @@
 //!   have delivered the missing changes, the gateway sends the editor a new sync step 1.
 //! - A part that the room rejects because the document is full may fit later. After the user deletes some content, the
 //!   gateway sends the editor a new sync step 1 ([`refusal`]).
-//! - During a cluster upgrade, a value may exceed the lower size limit of the older hosts. The value and all later
-//!   changes stay unsaved in the editor until the hosts are upgraded.
 //!
 //! An editor considers itself synced as soon as it receives the gateway's sync step 2, so that message must come last.
 //! The gateway first sends the missing content as ordinary update messages, and then an empty step 2. Each update
@@ -49,7 +47,7 @@ use conclave_proto::v1::document_change::Kind as Change;
 use conclave_proto::v1::event::Kind;
 use conclave_proto::v1::server_frame::Body as Response;
 use conclave_proto::v1::*;
-use conclave_types::limits::{MAX_AWARENESS_BYTES, MAX_UPDATE_BYTES, MAX_UPDATE_CLIENTS};
+use conclave_types::limits::{MAX_AWARENESS_BYTES, MAX_UPDATE_CLIENTS};
 use conclave_types::{Clocks, RequiredClock};
 use tonic::Code;
 
@@ -145,9 +143,6 @@ pub struct Editor {
     room: Clocks,
     /// The Yjs clocks that the editor's last sync step 2 depends on and that the room does not have yet.
     missing: Vec<RequiredClock>,
-    /// Maximum update size, as reported by the host. The host reports a lower limit while some hosts still run an older
-    /// version.
-    max_update_bytes: usize,
     news: OutgoingUpdates,
     heard: RemoteAwarenessStates,
     shown: LocalAwarenessStates,
@@ -172,7 +167,6 @@ impl Editor {
             told: None,
             room: Clocks::new(),
             missing: Vec::new(),
-            max_update_bytes: MAX_UPDATE_BYTES,
             news: OutgoingUpdates::new(),
             heard: RemoteAwarenessStates::default(),
             shown: LocalAwarenessStates::default(),
@@ -237,25 +231,15 @@ impl Editor {
             },
             Response::Live(live) if frame.subscription == DOCUMENT => self.handle_caught_up_frame(live, out),
             Response::Status(status) if frame.subscription == DOCUMENT => close(&status, out),
-            Response::Welcome(Welcome { limits: Some(limits), .. }) if limits.max_update_bytes > 0 => {
-                self.max_update_bytes = limits.max_update_bytes as usize;
-            }
             Response::GoAway(going) => out.close = Some(Close::new(Close::RESTART, going.reason)),
             _ => {}
         }
     }
 
-    /// Raises the maximum update size to `MAX_UPDATE_BYTES`. Call this method once all hosts are upgraded. A session
-    /// that began during the upgrade may have been told only the old, lower limit.
-    pub fn raise_update_size_limit_after_upgrade(&mut self) {
-        self.max_update_bytes = MAX_UPDATE_BYTES;
-    }
-
     /// Sends keep-alives to the editor and to the room's host. An editor times out after 30 seconds of silence, and a
     /// host after 45.
     pub fn ping(&mut self, out: &mut Outputs) {
-        let is_upgraded = self.max_update_bytes == MAX_UPDATE_BYTES;
-        self.refused.iter_mut().for_each(|refused| refused.ping(is_upgraded));
+        self.refused.iter_mut().for_each(Refusal::ping);
         self.ask_editor_to_resend_rejected_updates(out);
         let acknowledged = self.pushes.acknowledge();
         out.to_room.push(ClientFrame {

@@ -5,7 +5,6 @@ use std::future::poll_fn;
 use std::pin::pin;
 
 use bytes::Bytes;
-use conclave_types::FeatureLevel;
 use conclave_types::limits::UPDATE_PART_BYTES;
 use conclave_y_protocols::{Close, Dialect, Editor, EditorOptions, Message, MessageError, Outputs};
 use futures::FutureExt;
@@ -113,9 +112,6 @@ async fn talk<E: EditorConnection>(
             _ = ping.tick() => {
                 if let Err(Gone) = await_write_releasing_permit(end.ping(), large.is_some(), &mut turns).await {
                     return Ok(());
-                }
-                if ctx.authority.feature_level() > FeatureLevel::FIRST {
-                    editor.raise_update_size_limit_after_upgrade();
                 }
                 editor.ping(&mut out);
             }

@@ -26,7 +26,7 @@ impl ClusterFeatureLevel {
     }
 
     /// Returns the maximum size of a document update. The maximum is lower while the cluster is at feature level 1,
-    /// because older hosts cannot read large updates.
+    /// because the commands of that level cannot carry large updates.
     pub fn max_update_bytes(&self) -> usize {
         if self.now() == FeatureLevel::FIRST { UPDATE_PART_BYTES } else { MAX_UPDATE_BYTES }
     }

@@ -8,9 +8,6 @@
 //! Resending can succeed once the user has deleted the excess content. When the user first deletes something, the
 //! gateway immediately asks the editor to sync again. After further deletions, the gateway asks at most once per ping
 //! interval, because the editor's answer (sync step 2) may be as large as the document.
-//!
-//! If an update was rejected only because of an ongoing cluster upgrade, the gateway asks the editor to resend it after
-//! the upgrade.
 
 /// The retry state of an editor's rejected updates. See the module documentation.
 #[derive(Debug, Default)]
@@ -22,7 +19,6 @@ pub struct Refusal {
     pub messages: u64,
     may_be_over: bool,
     was_asked: bool,
-    ends_with_an_upgrade: bool,
 }
 
 impl Refusal {
@@ -37,17 +33,10 @@ impl Refusal {
         self.may_be_over = true;
     }
 
-    /// Records that the updates were rejected only because some hosts still run an older version. They can be saved
-    /// once all hosts are upgraded.
-    pub fn mark_as_retryable_after_upgrade(&mut self) {
-        self.ends_with_an_upgrade = true;
-    }
-
     /// Allows one more request to the editor to resend its rejected updates. The gateway calls this method each time it
     /// pings the editor, which limits such requests to one per ping interval.
-    pub fn ping(&mut self, is_upgraded: bool) {
+    pub fn ping(&mut self) {
         self.was_asked = false;
-        self.may_be_over |= is_upgraded && self.ends_with_an_upgrade;
     }
 
     /// Returns true if the gateway should now ask the editor to resend the rejected updates. Returns true at most once

@@ -2,7 +2,7 @@
 //! room. If some content is not saved, the gateway tells the editor why.
 
 use bytes::Bytes;
-use conclave_document::{Accepted, LeftOut, UpdateError, accept, collect};
+use conclave_document::{Accepted, LeftOut, accept, collect};
 use conclave_proto::status::reason_of_frame;
 use conclave_proto::v1::client_frame::Body as Request;
 use conclave_proto::v1::{ClientFrame, ErrorReason, PushUpdateRequest};
@@ -11,14 +11,12 @@ use conclave_types::limits::MAX_UPDATE_BYTES;
 use super::pushes::{Origin, Settled};
 use super::refusal::Refusal;
 use super::{Editor, Outputs, Phase, close};
+use crate::Close;
 use crate::message::EMPTY_UPDATE;
 
 /// Warning for an editor whose sync step 2 contains changes with missing dependencies, which neither the editor nor the
 /// room has. The gateway sends the warning only once.
 pub(super) const HOLES: &str = "changes that build on others which were never sent are not saved until those come";
-/// Message sent to an editor whose large value cannot be saved until the cluster is upgraded.
-pub(super) const UPGRADED: &str =
-    "the cluster is being upgraded: values of this size are saved once that is done, or delete it to save the rest now";
 /// Maximum number of rejection reasons that the gateway sends to an editor for one update. An update that uploads an
 /// old document can have thousands of parts that Conclave cannot store.
 pub(super) const MAX_REASONS: usize = 16;
@@ -53,21 +51,10 @@ impl Editor {
         // content in every step 2.
         let update = if is_answer { collect(&update) } else { update };
         let known = is_answer.then_some(&self.room);
-        match accept(&update, known, self.max_update_bytes) {
-            Ok(accepted) if self.has_value_awaiting_host_upgrade(&accepted) => self.hold(messages, out),
+        match accept(&update, known, MAX_UPDATE_BYTES) {
             Ok(accepted) => self.push_validated_update_parts(accepted, origin, out),
             Err(error) => self.refuse(&error.to_string(), messages, out),
         }
-    }
-
-    /// True if a value was left out of `accepted` only because some host still runs an older version with a lower size
-    /// limit. The value stays unsaved in the editor until all hosts are upgraded.
-    fn has_value_awaiting_host_upgrade(&self, accepted: &Accepted) -> bool {
-        let is_for_later = |part: &LeftOut| match part.reason {
-            UpdateError::TooLarge { bytes, .. } => bytes <= MAX_UPDATE_BYTES,
-            _ => false,
-        };
-        self.max_update_bytes < MAX_UPDATE_BYTES && accepted.left_out.iter().any(is_for_later)
     }
 
     fn push_validated_update_parts(&mut self, accepted: Accepted, origin: Origin, out: &mut Outputs) {
@@ -159,9 +146,11 @@ impl Editor {
                 Some(ErrorReason::UpdateInvalid | ErrorReason::DocumentTooLarge | ErrorReason::ScopeMissing),
                 _,
             ) => return self.refuse(&status.message, origin.messages, out),
-            // The host still applies the lower size limit of an older Conclave version, and the update fits only the
-            // new limit. Ask the editor to resend the update after the cluster is upgraded.
-            (Some(_), Some(ErrorReason::TooLarge), _) => return self.hold(origin.messages, out),
+            // A host's limit is lower than the gateway's only for the seconds that an old store is at feature level 1.
+            (Some(status), Some(ErrorReason::TooLarge), _) => {
+                out.close = Some(Close::new(Close::TRY_AGAIN, status.message));
+                return;
+            }
             // Any other error closes the document. The editor still has the update and resends it after reconnecting.
             (Some(status), ..) => return close(&status, out),
         }
@@ -188,13 +177,6 @@ impl Editor {
     fn refuse(&mut self, reason: &str, messages: u64, out: &mut Outputs) {
         self.refused.get_or_insert_default().add(reason, messages);
         self.report_rejected_update(reason, messages, out);
-    }
-
-    /// Rejects an update that cannot be saved until the cluster is upgraded. After the upgrade, the gateway asks the
-    /// editor to resend the update.
-    fn hold(&mut self, messages: u64, out: &mut Outputs) {
-        self.refuse(UPGRADED, messages, out);
-        self.refused.iter_mut().for_each(Refusal::mark_as_retryable_after_upgrade);
     }
 
     fn report_rejected_update(&mut self, reason: &str, messages: u64, out: &mut Outputs) {

@@ -1,7 +1,7 @@
 //! Tests updates that the room rejects, saves only in part, or can save only later. Checks what the gateway does with
 //! each such update, and what it tells the editor.
 
-use super::super::saving::{HOLES, MAX_REASONS, MORE_LEFT_OUT, UPGRADED};
+use super::super::saving::{HOLES, MAX_REASONS, MORE_LEFT_OUT};
 use super::*;
 
 #[test]
@@ -80,64 +80,18 @@ fn editor_is_told_only_a_limited_number_of_reasons_why_an_update_was_rejected() 
 }
 
 #[test]
-fn value_too_large_for_old_hosts_is_saved_after_the_cluster_upgrade() {
-    for host_says_so in [true, false] {
-        let mut harness = opened(Dialect::YWebsocket, false);
-        let max_update_bytes = if host_says_so { 512 << 10 } else { 0 };
-        let limits = Some(Limits { max_update_bytes, ..Default::default() });
-        harness.take(ServerFrame {
-            body: Some(Response::Welcome(Welcome { limits, ..Default::default() })),
-            ..Default::default()
-        });
-        harness.synced().hear(Message::Update(&picture(600 << 10)));
-        for sequence in harness.pushes() {
-            assert!(!host_says_so, "it is not even sent");
-            harness.refuse(sequence, ApiError::too_large("update", 512 << 10, 600 << 10));
-        }
-        assert_eq!(harness.told(), [Dialect::YWebsocket.denied(UPGRADED)], "nothing is deleted in the editor");
-        // Make another edit, which depends on the oversized picture that the room has not stored. The room refuses the
-        // edit with NEED_SYNC, but the gateway must neither start a new sync nor close the connection.
-        harness.hear(Message::Update(&SECOND));
-        let pushes = harness.pushes();
-        harness.refuse(pushes[0], ApiError::need_sync());
-        assert_eq!((harness.told(), &harness.out.close), (Vec::new(), &None));
-        let asked = Dialect::YWebsocket.sync_step_1(&[0]);
-        harness.editor.ping(&mut harness.out);
-        assert_eq!(harness.told().contains(&asked), !host_says_so, "only a host that knows less is tried again");
-        harness.editor.raise_update_size_limit_after_upgrade();
-        harness.editor.ping(&mut harness.out);
-        assert_eq!(harness.told().contains(&asked), host_says_so);
-        harness.hear(Message::SyncStep2(&picture(600 << 10)));
-        let pushes = harness.pushes();
-        harness.answer(pushes[0], pushed());
-        harness.editor.ping(&mut harness.out);
-        assert!(!harness.told().contains(&Dialect::YWebsocket.sync_step_1(&[1, 1, 1])), "it is saved");
-    }
-}
-
-#[test]
-fn later_edits_are_saved_after_deleting_a_value_that_exceeds_an_old_hosts_size_limit() {
-    let plain = Dialect::YWebsocket;
-    let mut harness = opened(plain.clone(), false);
+fn editor_reconnects_and_keeps_a_value_that_is_too_large_for_feature_level_1() {
+    let mut harness = opened(Dialect::YWebsocket, false);
     let limits = Some(Limits { max_update_bytes: 512 << 10, ..Default::default() });
     harness.take(ServerFrame {
         body: Some(Response::Welcome(Welcome { limits, ..Default::default() })),
         ..Default::default()
     });
     harness.synced().hear(Message::Update(&picture(600 << 10)));
-    harness.told();
-    harness.hear(Message::Update(&REMOVED));
     let pushes = harness.pushes();
-    harness.refuse(pushes[0], ApiError::need_sync());
-    assert_eq!(harness.told(), [plain.sync_step_1(&[0])]);
-    // The user has deleted the oversized picture, and the editor now sends its sync step 2. The step 2 has a
-    // garbage-collected block in place of the picture, followed by the text that the user typed later.
-    harness.hear(Message::SyncStep2(&[1, 2, 1, 0, 0, 1, 4, 1, 1, b't', 1, b'b', 1, 1, 1, 0, 1]));
-    let pushes = harness.pushes();
-    harness.answer(pushes[0], pushed());
-    harness.editor.raise_update_size_limit_after_upgrade();
-    harness.editor.ping(&mut harness.out);
-    assert!(!harness.told().contains(&plain.sync_step_1(&[1, 1, 2])), "nothing is held any more");
+    harness.refuse(pushes[0], ApiError::too_large("update", 512 << 10, 600 << 10));
+    assert!(harness.told().is_empty(), "nothing is deleted in the editor");
+    assert_eq!(harness.out.close.map(|close| close.code), Some(Close::TRY_AGAIN));
 }
 
 #[test]
@@ -169,23 +123,6 @@ fn gateway_asks_editor_to_resend_edits_once_their_missing_dependencies_arrive() 
         assert!(matches!(&frames[..], [(_, Request::PushUpdate(push))] if push.update == c[..]), "{frames:?}");
         assert_eq!((harness.told(), &harness.out.close), (Vec::new(), &None));
     }
-}
-
-#[test]
-fn hocuspocus_editor_is_told_once_that_a_large_value_cannot_be_saved_before_an_upgrade() {
-    let mut harness = opened(hocuspocus(), false);
-    let limits = Some(Limits { max_update_bytes: 512 << 10, ..Default::default() });
-    harness.take(ServerFrame {
-        body: Some(Response::Welcome(Welcome { limits, ..Default::default() })),
-        ..Default::default()
-    });
-    let refused = hocuspocus().encode_sync_status(false).unwrap();
-    harness.synced().hear(Message::Update(&picture(600 << 10)));
-    assert_eq!(harness.told(), [not_saved_message(&hocuspocus(), UPGRADED), refused.clone()]);
-    harness.hear(Message::Update(&SECOND));
-    let pushes = harness.pushes();
-    harness.refuse(pushes[0], ApiError::need_sync());
-    assert_eq!(harness.told(), [refused], "what was typed behind it waits too");
 }
 
 #[test]
