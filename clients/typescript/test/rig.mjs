@@ -16,7 +16,9 @@ export const rig = {
 
     async token(...flags) {
         const words = ["token", "create", "--name", "guest", ...flags];
-        return (await promisify(execFile)(process.env.CONCLAVE_BIN, words)).stdout;
+        // Without the key, the command signs with the cluster token, and needs no gateway.
+        const env = { ...process.env, CONCLAVE_API_KEY: undefined };
+        return (await promisify(execFile)(process.env.CONCLAVE_BIN, words, { env })).stdout;
     },
 
     /** Starts a relay to the gateway, and returns its address. */

@@ -49,11 +49,10 @@ fn create_project_with_key(operator: &Shell, guest: &Shell) -> Result<String> {
     let caller = guest.json(&format!("token inspect {meshagent}"))?;
     assert_eq!([&caller["credential"], &caller["project"]], ["api_key", "default"]);
 
-    // `token create` must ignore an API key in the environment. The key must affect neither the token's signature nor
-    // its project.
+    // `token create` prefers an API key in the environment to the cluster token, and signs for the key's project.
     let token = operator.with("CONCLAVE_API_KEY", &key).run("token create --name me")?;
     let caller = guest.json(&format!("token inspect {token}"))?;
-    assert_eq!([&caller["project"], &caller["scopes"]], [&json!("default"), &json!(["admin"])]);
+    assert_eq!([&caller["project"], &caller["scopes"]], [&json!("shop"), &json!(["admin"])]);
     assert_eq!(guest.refusal(&format!("keys list --token {token}"))?, "SCOPE_MISSING");
     Ok(key)
 }

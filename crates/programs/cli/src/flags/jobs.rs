@@ -1,5 +1,6 @@
 //! Flags of `conclave room jobs …` and `conclave pools …`.
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use conclave_types::{JobId, QueueName, RoomName};
 
@@ -34,7 +35,7 @@ pub enum PoolsCommand {
         /// Name of the queue in each room
         queue: QueueName,
         /// A room's name, or the start of names followed by * [default: the token's rooms]
-        #[arg(long, value_name = "PATTERN")]
+        #[arg(long, value_name = "PATTERN", value_parser = NonEmptyStringValueParser::new())]
         rooms: Option<String>,
     },
 }

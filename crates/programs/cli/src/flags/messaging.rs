@@ -1,5 +1,6 @@
 //! Flags of `conclave room messaging …`.
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use conclave_types::RoomName;
 
@@ -60,7 +61,7 @@ pub enum MessagingCommand {
         room: RoomName,
         /// Join the room under this participant name, to also receive messages addressed to the name. Must be the name
         /// in the token, optionally followed by #suffix
-        #[arg(long = "as", value_name = "PARTICIPANT")]
+        #[arg(long = "as", value_name = "PARTICIPANT", value_parser = NonEmptyStringValueParser::new())]
         participant: Option<String>,
         /// Exit after this many messages
         #[arg(long, alias = "count", value_parser = clap::value_parser!(u64).range(1..))]

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 use conclave_types::{ParticipantName, ProjectId, RoomName};
 
@@ -102,7 +103,7 @@ pub struct CreateApiKeyArgs {
     #[arg(long = "scope", value_name = "SCOPE", conflicts_with = "is_operator")]
     pub scopes: Vec<String>,
     /// Limit a narrow key to this room, or to a prefix followed by *
-    #[arg(long, requires = "scopes")]
+    #[arg(long, requires = "scopes", value_parser = NonEmptyStringValueParser::new())]
     pub room: Option<String>,
 }
 

@@ -13,7 +13,7 @@ use super::{ClientFlags, CredentialArgs, OperatorFlags, ProjectFlags, SecretText
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum TokenCommand {
-    /// Create a participant token and print it (needs the cluster token or --api-key)
+    /// Create a participant token and print it (needs an API key or the cluster token)
     Create(Box<CreateToken>),
     /// Revoke one participant token, or one token of an identity provider
     #[command(after_help = CREDENTIAL_HELP)]
@@ -32,7 +32,7 @@ pub struct CreateToken {
     /// Name of the participant that the token identifies
     #[arg(long)]
     pub name: ParticipantName,
-    /// Project that the token gives access to; with --api-key, defaults to the project of that API key
+    /// Project that the token gives access to; with an API key, defaults to the project of that key
     #[arg(long, default_value = "default", default_value_if("api_key", ArgPredicate::IsPresent, None))]
     pub project: Option<ProjectId>,
     /// Restrict the token to this room, or to a prefix followed by *; defaults to all rooms of the project
@@ -49,9 +49,7 @@ pub struct CreateToken {
     #[arg(long, default_value = "24h", value_parser = duration::parse)]
     pub expires: Duration,
     /// Ask the gateway at --address to sign the token with this API key, instead of using the cluster token
-    // This flag deliberately has no environment variable. With one, a user who exports an API key would unknowingly
-    // make existing scripts sign their tokens with that key instead of the cluster token.
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, value_name = "KEY", env = "CONCLAVE_API_KEY", hide_env_values = true)]
     pub api_key: Option<SecretText>,
     #[command(flatten)]
     pub client: ClientFlags,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use conclave_types::RoomName;
 
@@ -14,7 +15,7 @@ pub enum ToolsCommand {
         /// Name of the room
         room: RoomName,
         /// List the public and private toolkits of this participant instead
-        #[arg(long, value_name = "PARTICIPANT")]
+        #[arg(long, value_name = "PARTICIPANT", value_parser = NonEmptyStringValueParser::new())]
         provider: Option<String>,
     },
     /// Call a tool, and print each item of its output on a line; several inputs are sent as a stream
@@ -37,7 +38,7 @@ pub struct CallToolArgs {
     #[arg(long)]
     pub stream: bool,
     /// The participant that offers the toolkit, including any #suffix; required for a private toolkit
-    #[arg(long, value_name = "PARTICIPANT")]
+    #[arg(long, value_name = "PARTICIPANT", value_parser = NonEmptyStringValueParser::new())]
     pub provider: Option<String>,
     /// Cancel the call if it has not ended after this time
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]

@@ -1,5 +1,6 @@
 //! Flags of the commands `quota`, `usage` and `audit`.
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
 use super::ProjectFlags;
@@ -61,10 +62,10 @@ pub enum QuotaCommand {
 #[group(multiple = false)]
 pub struct QuotaSubject {
     /// Room to limit instead of the project; '*' for each room
-    #[arg(long)]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub room: Option<String>,
     /// Participant to limit instead of the project; '*' for each participant
-    #[arg(long)]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub participant: Option<String>,
 }
 
@@ -104,7 +105,7 @@ pub struct AuditFilter {
     #[arg(long, value_parser = ["change", "refusal"])]
     pub kind: Option<String>,
     /// List only the events of this caller
-    #[arg(long)]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub participant: Option<String>,
     /// List only the events of this resource and of those below it, such as rooms/lab
     #[arg(long)]

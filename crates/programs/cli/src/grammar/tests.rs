@@ -160,6 +160,22 @@ fn help_shows_one_spelling_of_every_command_and_common_flag() {
     }
 }
 
+/// An unset shell variable gives an empty value, which the API would read as all rooms or all participants.
+#[test]
+fn flag_that_names_a_room_or_a_participant_refuses_an_empty_value() {
+    for (path, command) in walk() {
+        for name in command.get_arguments().filter_map(|flag| flag.get_long()) {
+            if ["room", "rooms", "participant", "as", "provider"].contains(&name) {
+                let kind = refusal(&format!("{path} --{name}=")).kind();
+                assert!(
+                    matches!(kind, ErrorKind::InvalidValue | ErrorKind::ValueValidation),
+                    "{path} --{name}: {kind}"
+                );
+            }
+        }
+    }
+}
+
 #[test]
 fn only_commands_that_connect_take_a_context() {
     let mut root = command();
