@@ -72,7 +72,7 @@ pub struct HostConfig {
     pub log: String,
     pub log_format: LogFormat,
     pub cluster: ClusterConfig,
-    /// The forms that `cluster.token` may still take; see [`HostConfig::with_resolved_token`].
+    /// The forms of `cluster.token` with which a backup may have been taken.
     given_token: GivenToken,
 }
 

@@ -22,7 +22,7 @@ mod port;
 mod stores;
 
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
@@ -69,7 +69,7 @@ pub async fn run(arguments: DoctorArgs) -> Result<()> {
 }
 
 async fn host(flags: &HostFlags, environment: &[(String, String)]) -> Result<Vec<Finding>, ConfigError> {
-    let config = &config::load_host(flags, environment)?.with_resolved_token().await?;
+    let config = &config::load_host(flags, environment)?;
     let token = &config.cluster.token;
     let own = config.own_address();
     let tls = config.node_tls.as_ref().map(|tls| tls.load_for_host(&own.to_string())).transpose()?;
@@ -117,10 +117,10 @@ async fn gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> Resu
     let statuses = [client_tls.map(|tls| tls.status()), node_tls.map(|tls| tls.status())];
     findings.extend(statuses.iter().flatten().flat_map(|status| certificates::evaluate(status, SystemTime::now())));
     let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
-    let token = config.token.resolve(&network, &hosts, Duration::ZERO).await;
-    findings.extend(peers(&network, &hosts, &token, Need::AtLeastOneHost).await);
+    let token = config.token.preferred();
+    findings.extend(peers(&network, &hosts, token, Need::AtLeastOneHost).await);
     findings.extend(Box::pin(containers::check(&config)).await);
-    findings.extend(Box::pin(stores::check(&config, &token)).await);
+    findings.extend(Box::pin(stores::check(&config, token)).await);
     Ok(findings)
 }
 

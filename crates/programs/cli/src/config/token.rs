@@ -2,29 +2,20 @@
 //!
 //! Invisible characters around a token, such as a byte order mark or a line end, are not part of it. But versions up to
 //! 0.2.0 kept them, and a cluster's keys and secrets derive from the exact bytes with which it was founded. A token with
-//! such characters therefore has two forms, and the data folder or the running hosts decide between them. A new cluster
-//! uses the trimmed form.
+//! such characters therefore has two forms. A data folder or a backup opens with the form that it was created with.
+//! Everything else uses the trimmed form.
 
 use std::path::Path;
 use std::str::FromStr;
-use std::time::Duration;
 
-use conclave_cluster::{ClusterToken, DataFolder, MetaClient, MetaClientError, TokenError};
-use conclave_network::{Network, WarningRateLimiter};
+use conclave_cluster::{ClusterToken, DataFolder, TokenError};
 use conclave_types::text::trim_invisible;
-use futures::stream::{FuturesUnordered, StreamExt};
-use tokio::time::Instant;
 
-use super::{ConfigError, HostConfig, network_to_hosts};
-
-/// Pause between two rounds of asking hosts that do not answer.
-const ASK_INTERVAL: Duration = Duration::from_millis(250);
-/// Time for which a joining host waits for an answer: as long as it waits for the cluster table.
-const JOIN_PATIENCE: Duration = Duration::from_secs(30);
+use super::HostConfig;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GivenToken {
-    /// The form to use unless the cluster has the other one.
+    /// The form to use unless stored data has the other one.
     preferred: ClusterToken,
     /// The form with the invisible characters. `None` if there is nothing to decide.
     literal: Option<ClusterToken>,
@@ -63,30 +54,13 @@ impl GivenToken {
         let Some(literal) = &self.literal else { return self };
         let opens = |token: &&ClusterToken| DataFolder::open_for_recovery(data, token).is_ok();
         let found = [&self.preferred, literal].into_iter().find(opens).cloned();
-        found.map_or(self, |preferred| GivenToken { preferred, literal: None })
-    }
-
-    /// Returns the form that one of `hosts` accepts. Returns the trimmed form if all hosts refuse both, or if none has
-    /// accepted one after `patience`. Calls no host if the token has only one form.
-    pub async fn resolve(&self, network: &Network, hosts: &[String], patience: Duration) -> ClusterToken {
-        let Some(literal) = &self.literal else { return self.preferred.clone() };
-        let clients = [&self.preferred, literal].map(|token| MetaClient::over(network.clone(), token.clone()));
-        let started = Instant::now();
-        let warnings = WarningRateLimiter::default();
-        loop {
-            match find_accepted_token(&clients, hosts).await {
-                Ok(Some(token)) => return token,
-                Err(error) if started.elapsed() < patience => {
-                    if warnings.allows_warning() {
-                        tracing::warn!(%error, "waiting for a host to tell whether the invisible characters around the \
-                                                cluster token belong to it");
-                    }
-                    // Poll, because a host gives no notice when it starts.
-                    tokio::time::sleep(ASK_INTERVAL).await;
-                }
-                Ok(None) | Err(_) => return self.preferred.clone(),
-            }
+        if found.as_ref() == Some(literal) {
+            eprintln!(
+                "notice: the data folder was created with the invisible characters around the cluster token, which \
+                 other nodes and commands drop; give all of them --next-token-file, and change the token"
+            );
         }
+        found.map_or(self, |preferred| GivenToken { preferred, literal: None })
     }
 }
 
@@ -102,43 +76,6 @@ impl HostConfig {
     pub fn token_forms(&self) -> Vec<ClusterToken> {
         self.given_token.forms()
     }
-
-    /// Lets the other hosts decide the form of the cluster token, unless the data folder has decided it.
-    pub async fn with_resolved_token(mut self) -> Result<HostConfig, ConfigError> {
-        if self.given_token.literal.is_some() {
-            let others = self.bootstrap.other_hosts(&self.own_address().to_string());
-            // A founder asks only once, because all founders of a new cluster would wait for each other.
-            let is_founder = self.bootstrap.initial_hosts.contains(self.own_address());
-            let patience = if is_founder { Duration::ZERO } else { JOIN_PATIENCE };
-            let network = network_to_hosts(self.node_tls.as_ref())?;
-            self.cluster.token = self.given_token.resolve(&network, &others, patience).await;
-        }
-        Ok(self)
-    }
-}
-
-/// Returns the token of the first client that a host serves, or `None` if every host refuses every client.
-async fn find_accepted_token(
-    clients: &[MetaClient],
-    hosts: &[String],
-) -> Result<Option<ClusterToken>, MetaClientError> {
-    let mut answers = FuturesUnordered::new();
-    for client in clients {
-        for host in hosts {
-            // A host that has the next token would accept either form together with it.
-            let alone = client.with_token(client.cluster_token().clone().with_next(None));
-            answers.push(async move { alone.host_status(host).await.map(|_| client.cluster_token().clone()) });
-        }
-    }
-    let mut outcome = Ok(None);
-    while let Some(answer) = answers.next().await {
-        match answer {
-            Ok(token) => return Ok(Some(token)),
-            Err(MetaClientError::Token { .. }) => {}
-            Err(error) => outcome = Err(error),
-        }
-    }
-    outcome
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// Units and their length in milliseconds, largest first.
 const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
-/// Days are parsed but never written, because scripts and older versions read the output.
+/// Days are parsed but never written, because scripts read the output.
 const DAY: (&str, u64) = ("d", 86_400_000);
 
 /// Parses a duration written as a whole number and a unit, such as `30s`.

@@ -1,7 +1,6 @@
 //! Flags of the operator commands, which call hosts directly and authenticate with the cluster token.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Args;
 use conclave_cluster::MetaClient;
@@ -10,9 +9,6 @@ use conclave_types::{ProjectId, RoomName};
 
 use super::Output;
 use crate::config::{Address, ConfigError, GivenToken, NodeTlsConfig, network_to_hosts, parse_hosts, read_token_file};
-
-/// Time for which a command asks hosts that may still be starting which form of the cluster token they accept.
-const TOKEN_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Host addresses and credentials for operator commands.
 #[derive(Debug, Clone, Args)]
@@ -56,13 +52,10 @@ impl OperatorFlags {
     }
 
     /// Returns a client that calls hosts with the cluster token, and with TLS if a certificate is given.
-    pub async fn meta_client(&self) -> Result<MetaClient, ConfigError> {
+    pub fn meta_client(&self) -> Result<MetaClient, ConfigError> {
         let [cert, key, ca] = [&self.node_tls_cert, &self.node_tls_key, &self.node_tls_ca].map(Option::clone);
         let tls = NodeTlsConfig::from_options(cert, key, ca, self.node_tls_mode)?;
-        let network = network_to_hosts(tls.as_ref())?;
-        let hosts: Vec<String> = self.hosts()?.iter().map(Address::to_string).collect();
-        let token = self.token()?.resolve(&network, &hosts, TOKEN_PATIENCE).await;
-        Ok(MetaClient::over(network, token))
+        Ok(MetaClient::over(network_to_hosts(tls.as_ref())?, self.token()?.preferred().clone()))
     }
 
     pub fn token(&self) -> Result<GivenToken, ConfigError> {

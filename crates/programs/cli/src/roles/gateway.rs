@@ -1,8 +1,6 @@
 //! Starts and stops a gateway process.
 
-use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Result;
 use conclave_gateway::GatewayOptions;
@@ -20,14 +18,11 @@ use crate::config::{Address, EdgesConfig, GatewayConfig, GatewayTlsConfig};
 /// Runs a gateway until SIGTERM or SIGINT, then asks its sessions to reconnect and exits.
 pub async fn run(config: GatewayConfig) -> Result<()> {
     let (telemetry, identity) = start_telemetry("conclave-gateway", &config.log, config.log_format)?;
-    let mut told = pin!(shutdown_signal());
+    let told = shutdown_signal();
     let node_tls = config.node_tls.as_ref().map(|tls| tls.load_for_gateway_or_operator()).transpose()?;
     let network = node_tls.as_ref().map(NodeTls::network).unwrap_or_default();
     let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
-    let token = tokio::select! {
-        token = config.token.resolve(&network, &hosts, Duration::MAX) => token,
-        told = &mut told => return told,
-    };
+    let token = config.token.preferred().clone();
     let mut listeners = Listeners::new(vec![bind(&config.listen).await?], config.tls.as_ref())?;
     listeners.probes = probes::bind(config.probe_listen.as_ref()).await?;
     listeners.console = config.page;

@@ -32,10 +32,6 @@ pub async fn run(config: HostConfig) -> Result<()> {
     );
     let (telemetry, identity) = start_telemetry("conclave-host", &config.log, config.log_format)?;
     let mut told = pin!(shutdown_signal());
-    let config = tokio::select! {
-        config = Box::pin(config.with_resolved_token()) => config?,
-        stop = &mut told => return stop,
-    };
     let found = tokio::select! {
         found = Box::pin(find_cluster_for_new_folder(&config)) => found?,
         stop = &mut told => {

@@ -3,9 +3,7 @@
 //! A worker reaches the hosts through a gateway of its own that has no port. It therefore needs only the cluster token,
 //! and takes no capacity from the gateways of clients.
 
-use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_cluster::TableWatch;
@@ -41,16 +39,13 @@ pub async fn run_table_server(config: WorkerConfig, tables: TableOptions) -> Res
 
 async fn run_node(service: &str, config: WorkerConfig, tables: Option<TableOptions>) -> Result<()> {
     let (telemetry, identity) = start_telemetry(service, &config.log, config.log_format)?;
-    let mut told = pin!(shutdown_signal());
+    let told = shutdown_signal();
     let objects = open_objects(config.object_store.as_ref())?;
     let node_tls = config.node_tls.as_ref().map(|tls| tls.load_for_gateway_or_operator()).transpose()?;
     let network = node_tls.as_ref().map(NodeTls::network).unwrap_or_default();
     let listener = probes::bind(config.probe_listen.as_ref()).await?;
     let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
-    let token = tokio::select! {
-        token = config.token.resolve(&network, &hosts, Duration::MAX) => token,
-        told = &mut told => return told,
-    };
+    let token = config.token.preferred().clone();
     let stop = CancellationToken::new();
     let options = GatewayOptions { network, objects, ..GatewayOptions::default() };
     let mut node = Node::new(Parts::new(hosts, token, options), &config.edges, &config.jobs, stop.clone())?;

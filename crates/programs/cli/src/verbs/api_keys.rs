@@ -46,16 +46,12 @@ async fn create(project: &ProjectClient, output: Output, create: CreateApiKeyArg
         format: format.into(),
         ttl: create.expires.map(TryInto::try_into).transpose()?,
         operator: create.is_operator,
-        scopes: create.scopes.clone(),
+        scopes: create.scopes,
         room: create.room.unwrap_or_default(),
         ..Default::default()
     };
     let created = project.client.create_api_key(request).await?;
     let key = created.api_key.context(NO_KEY)?;
-    if key.scopes != create.scopes {
-        project.client.revoke_api_key(v1::RevokeApiKeyRequest { name: key.name }).await?;
-        anyhow::bail!("this gateway cannot make narrow keys: upgrade it to 0.4.0");
-    }
     access_output::new_key(output, &created.key, object(&COLUMNS, record(&key)), &explanation(project, &key))
 }
 

@@ -23,7 +23,7 @@ const ASK_INTERVAL: Duration = Duration::from_millis(50);
 
 pub async fn run(command: ClusterTokenCommand) -> Result<()> {
     let (Status(arguments) | Switch(arguments) | RevokeOld { arguments, .. }) = &command;
-    let client = start_operator_client(&arguments.operator).await?;
+    let client = start_operator_client(&arguments.operator)?;
     let before = table(&client).await?;
     let now = SystemClock::new().wall();
     let revision = match command {

@@ -90,7 +90,7 @@ pub fn project_name(project: &ProjectId) -> String {
 }
 
 async fn operator_token(flags: &OperatorFlags) -> Result<String> {
-    let hosts = start_operator_client(flags).await?;
+    let hosts = start_operator_client(flags)?;
     let table = table(&hosts).await?;
     hosts.shutdown().await;
     Ok(conclave_access::operator_token(&table, hosts.meta_client().cluster_token(), SystemClock::new().wall()))

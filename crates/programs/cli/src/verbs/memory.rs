@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow};
 use conclave_client::Client;
 use conclave_proto::v1;
 use conclave_types::markup::Markup;
@@ -156,10 +156,7 @@ async fn read_document(client: &Client, target: &MemoryArgs, path: &Path) -> Res
 }
 
 async fn recall(client: &Client, output: Output, request: v1::RecallMemoryRequest) -> Result<()> {
-    let has_filter = request.filter.is_some();
-    let found = client.call(request).await?;
-    ensure!(found.filtered || !has_filter, "filters need gateways of release 0.4.0 or later");
-    print_matches(output, &found.matches)
+    print_matches(output, &client.call(request).await?.matches)
 }
 
 fn print_matches(output: Output, matches: &[v1::MemoryMatch]) -> Result<()> {

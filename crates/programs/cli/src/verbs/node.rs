@@ -46,7 +46,7 @@ pub async fn run(command: NodeCommand) -> Result<()> {
         NodeCommand::Remove(nodes) => (Action::Remove, nodes),
         NodeCommand::Resume(nodes) => (Action::Resume, nodes),
     };
-    let client = start_operator_client(&arguments.operator).await?;
+    let client = start_operator_client(&arguments.operator)?;
     let work = Box::pin(change_nodes(&client, action, &arguments));
     let done = match arguments.timeout {
         Some(limit) => tokio::time::timeout(limit, work).await.unwrap_or_else(|_| Err(timeout_error(limit))),

@@ -20,7 +20,7 @@ const DIAGNOSE_AFTER: Duration = Duration::from_millis(500);
 /// Runs `conclave leader`.
 #[expect(clippy::print_stdout, reason = "the address is what this command is for")]
 pub async fn print_leader(leader: LeaderArgs) -> Result<()> {
-    let client = start_operator_client(&leader.operator).await?;
+    let client = start_operator_client(&leader.operator)?;
     let table = table(&client).await?;
     let slot = conclave_placement::slot(&leader.project, &leader.room);
     let shard = conclave_placement::shard_of(slot, table.shard_count());
@@ -48,9 +48,9 @@ impl Deref for OperatorClient {
     }
 }
 
-pub(super) async fn start_operator_client(flags: &OperatorFlags) -> Result<OperatorClient> {
+pub(super) fn start_operator_client(flags: &OperatorFlags) -> Result<OperatorClient> {
     let hosts: Vec<String> = flags.hosts()?.iter().map(Address::to_string).collect();
-    Ok(OperatorClient { client: TableClient::start_with_meta_client(hosts.clone(), flags.meta_client().await?), hosts })
+    Ok(OperatorClient { client: TableClient::start_with_meta_client(hosts.clone(), flags.meta_client()?), hosts })
 }
 
 /// Waits for the table of the cluster that most hosts belong to, and names the other hosts on standard error.

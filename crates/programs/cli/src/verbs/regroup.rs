@@ -12,7 +12,7 @@ use crate::flags::regroup::ShardArgs;
 pub async fn run(command: RegroupCommand) -> Result<()> {
     let (Start(operator) | Pause(operator) | Isolate(ShardArgs { operator, .. }) | Rejoin(ShardArgs { operator, .. })) =
         &command;
-    let client = start_operator_client(operator).await?;
+    let client = start_operator_client(operator)?;
     let done = record(&client, &command).await;
     client.shutdown().await;
     done

@@ -57,8 +57,7 @@ async fn list(client: &Client, mut request: v1::ListRoomsRequest) -> Result<Vec<
     let mut rooms = Vec::new();
     loop {
         let page = client.list_rooms(request.clone()).await?;
-        // Gateways before version 0.3.0 ignore the filters.
-        rooms.extend(page.rooms.into_iter().filter(|room| request.selects(room)));
+        rooms.extend(page.rooms);
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() {
             return Ok(rooms);
@@ -76,7 +75,7 @@ async fn summarize(client: &Client, output: Output, problems_only: bool) -> Resu
     };
     let mut rows = Vec::new();
     for room in list(client, v1::ListRoomsRequest { with_summary: true, problems_only, ..Default::default() }).await? {
-        let summary = room.summary.context("summaries of rooms need a gateway of version 0.3.0")?;
+        let summary = room.summary.context("the answer has no summary")?;
         rows.push(vec![
             json!(room.name.trim_start_matches("rooms/")),
             json!(summary.stored_bytes),

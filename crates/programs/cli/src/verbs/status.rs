@@ -33,7 +33,7 @@ const MAX_CAUGHT_UP_LAG: u64 = 1_000;
 
 /// Runs `conclave status`.
 pub async fn print_status(arguments: StatusArgs) -> Result<()> {
-    let client = start_operator_client(&arguments.operator).await?;
+    let client = start_operator_client(&arguments.operator)?;
     let table = table(&client).await?;
     let hosts = client.meta_client();
     client.shutdown().await;

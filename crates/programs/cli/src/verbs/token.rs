@@ -76,7 +76,7 @@ async fn sign_with_cluster_token(create: &CreateToken, scopes: &[String]) -> Res
         lifetime: create.expires,
     };
     let project = create.project.as_ref().context("no project: give --project")?;
-    let client = start_operator_client(&create.operator).await?;
+    let client = start_operator_client(&create.operator)?;
     let table = table(&client).await?;
     client.shutdown().await;
     create_signed_token(&table, client.meta_client().cluster_token(), project, &spec)

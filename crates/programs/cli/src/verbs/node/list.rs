@@ -11,7 +11,7 @@ use crate::verbs::print;
 const COLUMNS: [&str; 4] = ["host", "zone", "membership", "node"];
 
 pub async fn print_nodes(operator: &OperatorFlags, with_removed: bool, output: Output) -> Result<()> {
-    let client = start_operator_client(operator).await?;
+    let client = start_operator_client(operator)?;
     let table = table(&client).await?;
     client.shutdown().await;
     print::records(output, &COLUMNS, &rows(&table, with_removed))

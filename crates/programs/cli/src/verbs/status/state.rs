@@ -31,7 +31,7 @@ fn stopped(status: &GetHostStatusResponse) -> Option<String> {
 }
 
 /// Names the host's shards that have no leader with a majority among the answering hosts. The host's readiness does not
-/// show this during its grace period, and hosts before version 0.3.0 do not report why they are not ready.
+/// show this during its grace period.
 fn leaderless(status: &GetHostStatusResponse, all: &[HostReport]) -> Option<String> {
     let running = || answers(all).flat_map(|status| &status.shards).filter(|replica| replica.stopped_reason.is_none());
     let present: BTreeSet<u64> = running().map(|replica| replica.replica_id).collect();

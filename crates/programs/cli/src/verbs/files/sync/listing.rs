@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use conclave_client::{Client, UpdateKind};
-use conclave_proto::v1::{self, ErrorReason};
+use conclave_proto::v1;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
@@ -24,7 +24,6 @@ pub struct Listing {
     /// By relative path.
     pub files: BTreeMap<String, v1::File>,
     pub revision: u64,
-    /// `None` if an earlier release runs the room, and the credential may not read this.
     pub room_created: Option<String>,
     pub history_start: u64,
     pub prefix: String,
@@ -35,19 +34,11 @@ pub struct Listing {
 impl Listing {
     pub async fn read(remote: &Remote, prefix: String, folder: &Folder) -> Result<Listing> {
         let listed = remote.list(&prefix, "").await?;
-        let request = v1::GetRoomRequest { name: remote.room.clone(), ..Default::default() };
-        let room_created = match listed.room_create_time {
-            None => match remote.client.call_with_retries(request).await {
-                Err(error) if error.reason == Some(ErrorReason::ScopeMissing) => None,
-                found => found?.room.and_then(|room| room.create_time),
-            },
-            known => known,
-        };
         let with_path = |file: v1::File| Some((file.path.strip_prefix(&prefix)?.to_owned(), file));
         Ok(Listing {
             files: listed.files.into_iter().filter_map(with_path).filter(|(path, _)| !folder.excludes(path)).collect(),
             revision: listed.revision,
-            room_created: room_created.map(|time| time.to_string()),
+            room_created: listed.room_create_time.map(|time| time.to_string()),
             history_start: listed.history_start_revision,
             prefix,
             follower: None,
