@@ -3,7 +3,7 @@
 import { timestampFromDate } from "@bufbuild/protobuf/wkt";
 
 import type * as api from "./generated/api.js";
-import { NotYetAvailable, RecordNotFound } from "./generated/errors.js";
+import { RecordNotFound } from "./generated/errors.js";
 import { pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
 import type { Abortable } from "./waiting.js";
@@ -82,7 +82,6 @@ export class Memory {
         const [startTime, endTime] = [since, before].map((time) => time && timestampFromDate(time));
         const filter = (sources ?? metadata ?? since ?? before) && { sources, metadata, startTime, endTime };
         const found = await this.#raw.recallMemory({ name: this.#name, query, limit, filter }, { signal });
-        if (filter && !found.filtered) throw new NotYetAvailable("filters need gateways of release 0.4.0 or later");
         return found.matches.map(({ score, entityJson, relationshipsJson }) => {
             const entity = JSON.parse(entityJson) as { name: string; context?: string };
             return { text: entity.context ?? entity.name, score, entity, relationships: relationshipsJson.map(parse) };

@@ -2,7 +2,7 @@
 
 import { ignoring } from "./errors.js";
 import type * as api from "./generated/api.js";
-import { ConditionFailed, EntryNotFound, FieldInvalid, NotYetAvailable } from "./generated/errors.js";
+import { ConditionFailed, EntryNotFound, FieldInvalid } from "./generated/errors.js";
 import type { Lock } from "./lock.js";
 import { pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
@@ -142,9 +142,6 @@ export class State {
             pageSize: Math.min(left, MAX_PAGE_SIZE),
         };
         for await (const page of pages(this.#ctx.raw.listEntries, request, options)) {
-            if ((reverse || startKey) && !page.rangeApplied) {
-                throw new NotYetAvailable("`reverse` and `startKey` need hosts of version 0.3.0: finish the upgrade");
-            }
             yield* page.entries.slice(0, left).map(entryOf<T>);
             if ((left -= page.entries.length) <= 0) return;
         }

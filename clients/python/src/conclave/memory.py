@@ -68,8 +68,6 @@ class Memory:
         if only.ListFields():
             request.filter.CopyFrom(only)
         response = await self._raw.recall_memory(request)
-        if request.HasField("filter") and not response.filtered:
-            raise errors.NotYetAvailable("filters need gateways of release 0.4.0 or later")
         return [_recalled(match) for match in response.matches]
 
     async def query(self, statement: str, parameters: Mapping[str, Any] | None = None) -> list[Record]:

@@ -134,8 +134,6 @@ class State:
         request.page_size = min(limit or MAX_PAGE_SIZE, MAX_PAGE_SIZE)
         count = 0
         async for page in pages(self._room.raw.list_entries, request):
-            if (reverse or start) and not page.range_applied:
-                raise errors.NotYetAvailable("the room's host is too old for `reverse` and `start`")
             for entry in page.entries:
                 yield _entry(entry, type)
                 count += 1

@@ -67,7 +67,7 @@ impl Records {
     }
 }
 
-/// Turns the errors that mean "no such record" into `None`. A cluster with old hosts has no records at all.
+/// Turns the errors that mean "no such record" into `None`. A cluster below feature level 3 has no records at all.
 pub fn optional<T>(read: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     use ErrorReason::{NotYetAvailable, ProjectNotFound, SecretNotFound};
     match read {

@@ -16,7 +16,7 @@ static OPERATORS_RULES: LazyLock<Option<TimeZoneDatabase>> = LazyLock::new(|| {
     Some(rules)
 });
 
-/// Requires the name's exact case, as the workers of earlier releases do.
+/// Requires the name's exact case.
 pub fn find(name: &str) -> Option<TimeZone> {
     if name.is_empty() {
         return Some(TimeZone::UTC);

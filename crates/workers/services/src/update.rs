@@ -55,7 +55,6 @@ pub fn retire_previous(room: &RoomServices, instance: &mut Instance, goal: &Goal
     instance.retired.truncate(MAX_RETIRED);
     let now_ms = room.actor.edge.now_ms();
     let retire = Some(Retirement { container, deadline_ms: now_ms + MAX_DRAIN_MS });
-    // An older worker finds a chain that is not the instance's, and removes the container as a leftover.
     let job = Step { id: instance.id.clone(), chain: "retired".into(), retire }.job(room, WATCH);
     transaction.send_job(job.due_at(if goal.spec.is_published() { now_ms + SWITCH_MS } else { 0 }));
 }

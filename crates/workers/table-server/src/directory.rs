@@ -24,7 +24,7 @@ const MAX_SERVERS: usize = 1_000;
 pub struct Lease {
     pub server: String,
     pub revision: u64,
-    /// The time until the next renewal. Servers before 0.4.0 state none.
+    /// The time until the next renewal. A lease that was stored before release 0.4.0 has none.
     pub interval: Option<Duration>,
 }
 

@@ -18,7 +18,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// The room's uid serves as the id until a run has started, as in a cluster with old hosts.
+    /// The room's uid serves as the id until a run has started.
     pub fn new(room_uid: String) -> Run {
         Run { id: Mutex::new(room_uid), asked_at: Default::default() }
     }

@@ -25,7 +25,7 @@ impl Store {
         self.expire_spools();
     }
 
-    /// True once no table server of 0.3.0 needs to read what the call stores.
+    /// True if the call may store the forms of feature level 4.
     pub fn has_level_4(&self) -> bool {
         self.caller.feature_level >= 4
     }

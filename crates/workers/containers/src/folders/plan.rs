@@ -17,7 +17,7 @@ pub struct Plan {
     #[serde(flatten)]
     pub room: Origin,
     folders: Vec<PlannedFolder>,
-    /// A list of their own, because an older worker would sync them with the container's room.
+    /// The folders of the project's storage.
     #[serde(default)]
     project_folders: Vec<(Origin, PlannedFolder)>,
 }

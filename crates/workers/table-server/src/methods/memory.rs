@@ -94,12 +94,7 @@ async fn recall(visit: Visit, mut request: v1::RecallMemoryRequest) -> Result<v1
         request.vector = vectors.unwrap_or_default().pop().unwrap_or_default();
         request.model.clone_from(model);
     }
-    let has_filter = request.filter.is_some();
-    let response = visit.call(request).await?;
-    if has_filter && !response.filtered {
-        return Err(invalid("filter", "needs table servers of release 0.4.0 or later; upgrade them"));
-    }
-    Ok(response)
+    visit.call(request).await
 }
 
 async fn optimize(visit: Visit, request: v1::OptimizeMemoryRequest) -> Result<v1::OptimizeMemoryResponse> {

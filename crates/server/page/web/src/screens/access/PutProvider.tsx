@@ -18,7 +18,7 @@ import { ROLES, binder, linesOf, projectCli, projectName, useDraft } from "./gra
 const NEW_RULE = create(IdentityRuleSchema, { conditions: [{ claim: "groups" }], scopes: ["admin"] });
 const NEW_PROVIDER = create(IdentityProviderSchema, { participantClaim: "email", rules: [NEW_RULE] });
 const RARE_FIELDS = [
-    ["participantPrefix", "Prefix of names", ""],
+    ["participantPrefix", "Prefix of names", "Automatic; - for none"],
     ["audienceClaim", "Claim with the audience", "aud"],
     ["emailVerifiedClaim", "Claim that verifies the address", "email_verified"],
     ["signInScope", "OAuth scopes", "openid profile email"],

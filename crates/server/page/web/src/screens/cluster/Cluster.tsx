@@ -69,6 +69,6 @@ export default function Cluster({ tab = "" }: { tab?: string }) {
 }
 
 function describeVersions({ hosts }: ClusterStatus): string {
-    const versions = new Set(hosts.filter((host) => !host.downTime).map((host) => host.version || "an older version"));
+    const versions = new Set(hosts.filter((host) => !host.downTime).map((host) => host.version));
     return versions.size > 0 ? `Hosts run ${[...versions].join(" and ")}` : "";
 }

@@ -1,6 +1,5 @@
 // Reads rooms with their summaries, one page at a time.
 
-import { NotYetAvailable } from "conclave-client";
 import type { Room } from "conclave-client/api";
 import { useEffect, useState } from "react";
 
@@ -19,11 +18,7 @@ export function useRooms(filter: { nameContains?: string; annotations?: string[]
                         .room!,
                 ],
             };
-        const list = (withSummary: boolean) => raw.listRooms({ ...filter, pageToken, withSummary }, { signal });
-        // During an upgrade, the names are still of use.
-        return list(true).catch((error: unknown) =>
-            error instanceof NotYetAvailable ? list(false) : Promise.reject(error),
-        );
+        return raw.listRooms({ ...filter, pageToken, withSummary: true }, { signal });
     };
     const [count, setCount] = useState(0);
     // A filter reads more rooms than it returns.
