@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
-use conclave_types::text::{self, EncodingError};
+use conclave_types::text::clean_pem;
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
@@ -194,22 +194,9 @@ fn read(path: &Path) -> Result<Vec<u8>, FileProblem> {
     if length as u64 > MAX_FILE_BYTES { Err(FileProblem::TooLarge { max_bytes: MAX_FILE_BYTES }) } else { Ok(bytes) }
 }
 
-/// Decodes a PEM file, and removes invisible characters around each line. The PEM parser would silently skip a block
-/// that is indented or follows a byte order mark, and joined files have such marks in the middle.
-fn decode(pem: &[u8]) -> Result<String, FileProblem> {
-    let decoded = match text::decode(pem) {
-        // The blocks are ASCII, so the comments between them may be in any code page.
-        Err(EncodingError::Unknown) => String::from_utf8_lossy(pem).into_owned(),
-        decoded => decoded.map_err(FileProblem::Encoding)?,
-    };
-    // PowerShell's `>>` appends UTF-16 to a file in UTF-8. Without its zero bytes and its mark, that part is ASCII too.
-    let decoded = decoded.replace(['\0', char::REPLACEMENT_CHARACTER], "");
-    Ok(decoded.split(['\r', '\n']).flat_map(|line| [text::trim_invisible(line), "\n"]).collect())
-}
-
 /// Parses one or more certificates.
 fn parse_certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, FileProblem> {
-    let certificates: Vec<_> = CertificateDer::pem_slice_iter(decode(pem)?.as_bytes())
+    let certificates: Vec<_> = CertificateDer::pem_slice_iter(clean_pem(pem).as_bytes())
         .collect::<Result<_, _>>()
         .map_err(|_| FileProblem::NotPem)?;
     if certificates.is_empty() { Err(FileProblem::NoCertificate) } else { Ok(certificates) }
@@ -224,7 +211,7 @@ fn root_store(certificates: Vec<CertificateDer<'_>>) -> Result<RootCertStore, Fi
 }
 
 fn parse_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, FileProblem> {
-    let text = decode(pem)?;
+    let text = clean_pem(pem);
     // The first string marks an encrypted PKCS#8 key. The second marks an encrypted PKCS#1 or SEC1 key.
     if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(FileProblem::EncryptedKey);

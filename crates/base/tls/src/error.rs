@@ -3,8 +3,6 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use conclave_types::text::EncodingError;
-
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TlsError {
     #[error("the {kind} file {} {problem}", path.display())]
@@ -42,8 +40,6 @@ pub enum FileProblem {
     Unreadable(String),
     #[error("is larger than {max_bytes} bytes: name a PEM file")]
     TooLarge { max_bytes: u64 },
-    #[error(transparent)]
-    Encoding(EncodingError),
     #[error("is not valid PEM: check that the file is complete")]
     NotPem,
     #[error("holds no certificate: name a PEM file with a BEGIN CERTIFICATE line")]

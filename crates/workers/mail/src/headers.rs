@@ -3,6 +3,7 @@
 //! Mail programs repair broken headers in different ways, so a sender could hide a second `From` from one of them. Such
 //! headers are therefore refused before the MIME parser, which is lenient too, decodes them.
 
+use encoding_rs::mem::decode_latin1;
 use mail_parser::MessageParser;
 
 use crate::reply::Reply;
@@ -85,10 +86,7 @@ impl Headers {
 
 /// Reads bytes that are not UTF-8 as Latin-1, which old programs send without saying so.
 fn as_text(block: &[u8]) -> String {
-    block
-        .utf8_chunks()
-        .flat_map(|chunk| chunk.valid().chars().chain(chunk.invalid().iter().copied().map(char::from)))
-        .collect()
+    block.utf8_chunks().flat_map(|chunk| [chunk.valid().into(), decode_latin1(chunk.invalid())]).collect()
 }
 
 fn split(block: &str) -> Result<Vec<(String, String)>, Reply> {

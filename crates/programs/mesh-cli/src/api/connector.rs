@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use conclave_types::text::clean_pem;
 use http::{Request, Uri};
 use http_body_util::Full;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
@@ -88,13 +89,8 @@ fn trusted_roots() -> Result<RootCertStore> {
     Ok(roots)
 }
 
-/// Parses a PEM file in UTF-8 or UTF-16. PEM is ASCII, so it is enough to drop all other bytes and the indentation,
-/// either of which would hide a block from the parser.
 fn parse_certificates(pem: &[u8]) -> Vec<CertificateDer<'static>> {
-    let ascii: String =
-        pem.iter().filter(|byte| byte.is_ascii() && **byte != 0).map(|byte| char::from(*byte)).collect();
-    let lines: String = ascii.lines().flat_map(|line| [line.trim(), "\n"]).collect();
-    CertificateDer::pem_slice_iter(lines.as_bytes()).flatten().collect()
+    CertificateDer::pem_slice_iter(clean_pem(pem).as_bytes()).flatten().collect()
 }
 
 #[cfg(test)]

@@ -16,12 +16,11 @@ pub(crate) fn read(path: &Path) -> Result<Option<String>> {
         metadata => ensure!(metadata?.is_file(), "not a regular file"),
     }
     let bytes = fs::read(path)?;
-    let is_utf16 = matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..]);
-    ensure!(!is_utf16, "line 1: the file is saved as UTF-16 and must be saved as UTF-8");
-    String::from_utf8(bytes).map(Some).map_err(|error| {
-        let line = line_number_at_offset(error.as_bytes(), error.utf8_error().valid_up_to());
-        anyhow!("line {line}: the text is not UTF-8 and must be saved as UTF-8")
-    })
+    // A file is written back as UTF-8, so no other encoding is decoded. No text has a zero byte.
+    let text = bytes.utf8_chunks().next().and_then(|chunk| chunk.valid().split('\0').next()).unwrap_or_default();
+    let line = line_number_at_offset(&bytes, text.len());
+    ensure!(text.len() == bytes.len(), "line {line}: the text is not UTF-8 and must be saved as UTF-8");
+    Ok(Some(text.to_owned()))
 }
 
 /// Returns the number of the line that contains the byte at `offset`, counted from 1.

@@ -45,7 +45,8 @@ fn saved_variants_give_the_same_row() {
         ",zip,,name,price\n,\"01067\",,Zoë,\"1,234.50\"",
     ] {
         assert_eq!(read("csv", text), expected, "{text:?}");
-        assert_eq!(read("csv", Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))), expected, "{text:?}");
+        let marked = format!("\u{feff}{}", text.trim_start_matches('\u{feff}'));
+        assert_eq!(read("csv", Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes))), expected, "{text:?}");
     }
     assert_eq!(read("csv;encoding=latin1;header=2", b"by,me\r\nzip,name,price\r\n01067,Zo\xeb,1234.5"), expected);
     assert_eq!(read("jsonl", format!("\u{feff}[\r\n{expected}\r\n]\r\n")), expected);

@@ -134,9 +134,9 @@ fn unusable_file_is_left_alone_and_the_error_names_file_line_and_cause() {
         ("cursor", b"// list\n[]", "line 2: the file must hold an object"),
         ("cursor", b"{\n  \"a\": 1,\n  \"mcpServers\": []\n}", "line 3: `mcpServers` must be an object"),
         ("cursor", b"{\n  \"a\": \"gr\xf6\xdfe\"\n}", "line 2: the text is not UTF-8"),
-        ("cline", &utf16, "line 1: the file is saved as UTF-16"),
-        ("cline", &utf16[2..], "line 1: the file is saved as UTF-16"),
-        ("codex", &utf16, "line 1: the file is saved as UTF-16"),
+        ("cline", &utf16, "line 1: the text is not UTF-8"),
+        ("cline", &utf16[2..], "line 1: the text is not UTF-8"),
+        ("codex", &utf16, "line 1: the text is not UTF-8"),
         ("codex", b"a = 1\na = 2\n", "line 2: duplicate key"),
         ("codex", b"a = 1\nmcp_servers = 2\n", "line 2: `mcp_servers` must be a table"),
     ];
