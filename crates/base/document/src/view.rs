@@ -8,6 +8,7 @@ pub mod number;
 
 use std::fmt::Write;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use serde_json::{Map, Value};
 use yrs::branch::BranchPtr;
@@ -130,7 +131,7 @@ pub fn plain(any: &Any) -> Value {
         Any::Bool(bool) => Value::Bool(*bool),
         Any::Number(number) => number::to_json(*number),
         Any::String(text) => Value::String(text.to_string()),
-        Any::Buffer(bytes) => Value::String(base64(bytes)),
+        Any::Buffer(bytes) => Value::String(BASE64_STANDARD.encode(bytes)),
         Any::Array(elements) => Value::Array(elements.iter().map(plain).collect()),
         Any::Map(entries) => Value::Object(entries.iter().map(|(key, any)| (key.clone(), plain(any))).collect()),
     }
@@ -171,18 +172,4 @@ fn children(parent: &impl XmlFragment, txn: &impl ReadTxn, text: &mut String) {
     for child in parent.children(txn) {
         write_xml(child, txn, text);
     }
-}
-
-fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for three in bytes.chunks(3) {
-        let byte = |at: usize| u32::from(three.get(at).copied().unwrap_or_default());
-        let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
-        for digit in 0..4 {
-            let value = (bits >> (18 - 6 * digit)) as usize & 63;
-            text.push(if digit <= three.len() { char::from(DIGITS[value]) } else { '=' });
-        }
-    }
-    text
 }

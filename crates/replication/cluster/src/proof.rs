@@ -1,18 +1,19 @@
 //! Authenticates internal calls. Each carries a proof: an HMAC that shows that the caller has the cluster token. While
 //! the token changes, the proof of the next token follows it.
 
+use hex::FromHex;
 use tonic::Status;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 
 use crate::ClusterTable;
-use crate::token::{ClusterToken, Purpose, SingleToken, from_hex, hex};
+use crate::token::{ClusterToken, Purpose, SingleToken};
 
 /// gRPC metadata key under which a caller proves that it has the cluster token.
 pub const METADATA_KEY: &str = "conclave-cluster-proof";
 
 /// Returns the value that a caller sends under [`METADATA_KEY`].
 pub fn token_proof_header_value(token: &ClusterToken) -> MetadataValue<Ascii> {
-    let proofs: String = token.held().map(|token| hex(&token.proof(Purpose::Meta, &[]))).collect();
+    let proofs: String = token.held().map(|token| hex::encode(token.proof(Purpose::Meta, &[]))).collect();
     proofs.parse().expect("hexadecimal digits are valid metadata")
 }
 
@@ -45,8 +46,9 @@ pub(crate) fn check_in_force(
 
 fn read(metadata: &MetadataMap) -> Result<Vec<[u8; 32]>, Status> {
     let parts = metadata.get(METADATA_KEY).and_then(|value| value.to_str().ok()?.split_at_checked(64));
-    let proofs = parts
-        .and_then(|(first, next)| [first, next].into_iter().filter(|part| !part.is_empty()).map(from_hex).collect());
+    let proofs = parts.and_then(|(first, next)| {
+        [first, next].into_iter().filter(|part| !part.is_empty()).map(|part| <[u8; 32]>::from_hex(part).ok()).collect()
+    });
     proofs.ok_or_else(|| Status::unauthenticated("the proof of the cluster token is missing or malformed"))
 }
 

@@ -67,7 +67,7 @@ impl ClusterToken {
     pub fn random() -> Result<Self, getrandom::Error> {
         let mut bytes = [0; 32];
         getrandom::fill(&mut bytes)?;
-        Ok(ClusterToken::new(hex(&bytes).into_bytes()))
+        Ok(ClusterToken::new(hex::encode(bytes).into_bytes()))
     }
 
     /// Adds the token to which the cluster is changing.
@@ -175,21 +175,6 @@ pub(crate) fn hash_initial_host_list(hosts: &[String]) -> [u8; 32] {
     hash.finalize().into()
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-pub(crate) fn from_hex(text: &str) -> Option<[u8; 32]> {
-    if text.len() != 64 || !text.is_ascii() {
-        return None;
-    }
-    let mut bytes = [0; 32];
-    for (index, byte) in bytes.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(&text[2 * index..2 * index + 2], 16).ok()?;
-    }
-    Some(bytes)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -217,7 +202,5 @@ mod tests {
     fn hosts_hash_depends_on_host_order() {
         let list = |hosts: &[&str]| hosts.iter().map(|host| host.to_string()).collect::<Vec<_>>();
         assert_ne!(hash_initial_host_list(&list(&["a:1", "b:1"])), hash_initial_host_list(&list(&["b:1", "a:1"])));
-        assert_eq!(from_hex(&hex(&[9; 32])), Some([9; 32]));
-        assert_eq!(from_hex("zz"), None);
     }
 }

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::str::FromStr;
 
 use conclave_types::{ClusterUuid, NodeUuid};
+use hex::FromHex;
 use sha2::{Digest, Sha256};
 
 use super::{DATA_FORMAT, FIRST_STORE, FolderError, Origin};
-use crate::token::{from_hex, hex};
 
 const HEAD: &str = "conclave data folder";
 
@@ -32,7 +32,7 @@ impl IdentityFileRecord {
         if let Some(cluster) = self.cluster {
             text += &format!("cluster = {cluster}\n");
         }
-        text += &format!("token_proof = {}\n", hex(&self.token_proof));
+        text += &format!("token_proof = {}\n", hex::encode(self.token_proof));
         if let Origin::Founder { hosts, position } = &self.origin {
             text += &format!("initial_hosts = {}\nposition = {position}\n", hosts.join(","));
         }
@@ -92,7 +92,7 @@ impl IdentityFileRecord {
             store,
             store_begun,
             condemned: facts.get("condemned").map(|reason| (*reason).to_owned()),
-            token_proof: facts.get("token_proof").and_then(|text| from_hex(text)).ok_or("token_proof")?,
+            token_proof: facts.get("token_proof").and_then(|text| FromHex::from_hex(text).ok()).ok_or("token_proof")?,
             origin,
         })
     }
@@ -103,5 +103,5 @@ fn fact<T: FromStr>(facts: &BTreeMap<&str, &str>, name: &str) -> Option<T> {
 }
 
 fn checksum(text: &str) -> String {
-    hex(&Sha256::digest(text.as_bytes())[..8])
+    hex::encode(&Sha256::digest(text.as_bytes())[..8])
 }
