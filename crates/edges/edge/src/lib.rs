@@ -18,6 +18,7 @@ mod effects;
 pub mod files;
 pub mod history;
 pub mod jobs;
+pub mod json;
 mod metering;
 mod metrics;
 mod mirror;

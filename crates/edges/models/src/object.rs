@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use conclave_edge::json;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use serde_json::{Deserializer, json};
+use serde_json::json;
 
 const MAX_FIELDS: usize = 1_024;
 
@@ -18,15 +19,10 @@ impl<'a> Object<'a> {
     /// Returns `None` unless `text` is one object. A name may occur only once, because a provider might read another
     /// of its values than the proxy has checked.
     pub fn parse(text: &'a [u8]) -> Option<Object<'a>> {
+        serde_json::from_slice::<IgnoredAny>(text).ok()?;
         let mut fields = BTreeMap::new();
-        let mut rest = text.trim_ascii().strip_prefix(b"{")?.strip_suffix(b"}")?.trim_ascii();
-        while !rest.is_empty() {
-            if !fields.is_empty() {
-                rest = rest.strip_prefix(b",")?;
-            }
-            let name: String = serde_json::from_slice(take_value(&mut rest)?).ok()?;
-            rest = rest.strip_prefix(b":")?;
-            if fields.insert(name, take_value(&mut rest)?).is_some() || fields.len() > MAX_FIELDS {
+        for (name, value) in json::members(text.trim_ascii())? {
+            if fields.insert(serde_json::from_slice(name).ok()?, value).is_some() || fields.len() > MAX_FIELDS {
                 return None;
             }
         }
@@ -75,22 +71,7 @@ impl<'a> Object<'a> {
 
 /// Returns the elements of a valid JSON array, and none for any other value.
 pub fn elements(text: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let mut rest = text.strip_prefix(b"[").unwrap_or_default();
-    std::iter::from_fn(move || {
-        let element = take_value(&mut rest)?;
-        rest = rest.strip_prefix(b",").unwrap_or_default();
-        Some(element)
-    })
-}
-
-/// Removes one JSON value and the whitespace around it from the start of `text`.
-fn take_value<'a>(text: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let whole: &'a [u8] = text;
-    let mut values = Deserializer::from_slice(whole).into_iter::<IgnoredAny>();
-    values.next()?.ok()?;
-    let (value, rest) = whole.split_at_checked(values.byte_offset())?;
-    *text = rest.trim_ascii_start();
-    Some(value.trim_ascii_start())
+    json::elements(text).into_iter().flatten()
 }
 
 #[cfg(test)]
