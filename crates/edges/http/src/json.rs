@@ -10,6 +10,8 @@ pub mod write;
 
 mod raw;
 
+use std::fmt;
+
 use conclave_proto::status::ApiError;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
@@ -46,6 +48,12 @@ impl Invalid {
     pub fn within(self, name: &str) -> Invalid {
         let dot = if self.path.is_empty() || self.path.starts_with('[') { "" } else { "." };
         Invalid { path: format!("{name:.128}{dot}{}", self.path), rule: self.rule }
+    }
+}
+
+impl fmt::Display for Invalid {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}: {}", self.path, self.rule)
     }
 }
 

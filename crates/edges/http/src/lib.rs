@@ -22,6 +22,8 @@ mod tests;
 use conclave_edge::{Body, Edge, HttpService};
 use http::Request;
 
+pub use crate::json::read::merge_json;
+pub use crate::json::{Invalid, content_field};
 use crate::serve::Target;
 
 /// The path prefixes to mount [`service`] on.

@@ -22,9 +22,14 @@ pub fn merge_body(message: &mut DynamicMessage, body: &str) -> Result<(), ApiErr
     }
     let malformed = |error| ApiError::new(ErrorReason::Malformed, format!("the body is not JSON: {error}"));
     let body = Raw::parse(body).map_err(malformed)?;
-    Reader::default().merge(message, body)?;
+    Reader { implies_content_types: true, ..Reader::default() }.merge(message, body)?;
     imply_mask(message, body);
     Ok(())
+}
+
+/// Sets the fields that a JSON object names. Unlike in a body, no content type and no mask is implied.
+pub fn merge_json(message: &mut DynamicMessage, json: &str) -> Result<(), Invalid> {
+    Reader::default().merge(message, Raw::parse(json).map_err(|error| Invalid::new(error.to_string()))?)
 }
 
 /// Lets an update without a mask change the settings that its body names. The message alone cannot tell `false` from an
@@ -74,6 +79,7 @@ fn set_at_path(message: &mut DynamicMessage, path: &[&str], key: Option<&str>, t
 struct Reader {
     values: usize,
     depth: usize,
+    implies_content_types: bool,
 }
 
 impl Reader {
@@ -84,7 +90,7 @@ impl Reader {
             let implied = self.merge_member(message, &name, value).map_err(|invalid| invalid.within(&name))?;
             content_type = content_type.or(implied);
         }
-        if let Some(implied) = content_type
+        if let Some(implied) = content_type.filter(|_| self.implies_content_types)
             && let Some(Value::String(given)) = message.get_field_by_name_mut("content_type")
             && given.is_empty()
         {

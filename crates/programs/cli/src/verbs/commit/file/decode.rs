@@ -8,7 +8,7 @@ use conclave_types::text;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
-/// Parses JSON in UTF-8 or UTF-16, with or without a byte order mark.
+/// Parses JSON in UTF-8, or in UTF-16 with a byte order mark.
 pub fn json(bytes: &[u8]) -> Result<Value> {
     let text = text::decode(bytes)?;
     ensure!(!text.trim().is_empty(), "is empty; `conclave room commit --help` has an example");
