@@ -14,6 +14,7 @@ mod turns;
 
 mod bundles;
 mod calls;
+mod encoded;
 mod services;
 mod session;
 

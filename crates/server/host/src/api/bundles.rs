@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use conclave_auth::CLAIMS_HEADER;
 use conclave_proto::internal::v1::bundle_service_server::BundleService;
 use conclave_proto::internal::v1::{BundledAnswer, BundledCall, CallBundleRequest, CallBundleResponse};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::ErrorReason;
-use futures::future::BoxFuture;
 use futures::stream::{self, FuturesUnordered};
 use futures::{Stream, StreamExt};
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -20,12 +18,10 @@ use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::calls::PublicApi;
-use super::services::start_write;
+use super::services::find_write;
 use crate::faults::{Fault, OVERLOADED_RETRY};
 
 const CLAIMS: HeaderName = HeaderName::from_static(CLAIMS_HEADER);
-/// Length of a gRPC message's prefix.
-const PREFIX_BYTES: usize = 5;
 /// Limit on the calls of one bundle, well above what gateways send.
 const MAX_CALLS: usize = 1_024;
 /// Size from which a response takes no further answer.
@@ -88,22 +84,14 @@ impl Bundles {
         let claims = claims.get(call.claims_index as usize).ok_or_else(Fault::token_missing)?;
         let claims = HeaderValue::from_maybe_shared(claims.clone()).map_err(|_| Fault::token_invalid())?;
         let metadata = MetadataMap::from_headers(HeaderMap::from_iter([(CLAIMS, claims)]));
-        let request = Request::from_parts(metadata, Default::default(), call.request);
-        start_write(&self.api, &call.path, request).ok_or_else(|| ApiError::unimplemented("the method"))?.await
+        let start = find_write(&call.path).ok_or_else(|| ApiError::unimplemented("the method"))?;
+        Ok(start(&self.api, metadata, call.request).await?.0)
     }
 }
 
 #[tonic::async_trait]
 impl BundleService for Bundles {
-    type CallBundleStream = BoxStream<CallBundleResponse>;
     type CallBundlesStream = BoxStream<CallBundleResponse>;
-
-    async fn call_bundle(
-        &self,
-        request: Request<CallBundleRequest>,
-    ) -> Result<Response<Self::CallBundleStream>, Status> {
-        Ok(self.open(stream::iter([Ok(request.into_inner())])))
-    }
 
     async fn call_bundles(
         &self,
@@ -134,21 +122,6 @@ async fn gather(ready: &mut mpsc::Receiver<BundledAnswer>) -> Option<CallBundleR
         answers.push(answer);
     }
     Some(CallBundleResponse { answers })
-}
-
-/// Decodes a request for `serve`, and returns the response with its gRPC prefix.
-pub async fn transcode<'a, R: Message + Default, A: Message>(
-    request: Request<Bytes>,
-    serve: impl FnOnce(Request<R>) -> BoxFuture<'a, Result<Response<A>, Status>>,
-) -> Result<Bytes, Status> {
-    let (metadata, extensions, message) = request.into_parts();
-    let message = R::decode(message).map_err(|error| ApiError::new(ErrorReason::Malformed, error.to_string()))?;
-    let response = serve(Request::from_parts(metadata, extensions, message)).await?.into_inner();
-    let length = response.encoded_len();
-    let mut framed = BytesMut::with_capacity(PREFIX_BYTES + length);
-    framed.put_uint(length as u64, PREFIX_BYTES);
-    response.encode_raw(&mut framed);
-    Ok(framed.freeze())
 }
 
 fn answer(call_index: u32, result: Result<Bytes, Status>) -> BundledAnswer {

@@ -11,6 +11,7 @@ use futures::StreamExt;
 use prost::Message;
 use tokio::sync::Notify;
 use tonic::codegen::BoxStream;
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
 use super::context::Context;
@@ -60,10 +61,10 @@ impl<R: Handler> Unary for R {
 }
 
 impl PublicApi {
-    pub async fn unary<R: Unary>(&self, request: Request<R>) -> Result<Response<R::Response>, Status> {
-        let claims = self.serving.claims(request.metadata())?;
+    pub async fn unary<R: Unary>(&self, metadata: MetadataMap, request: R) -> Result<R::Response, Status> {
+        let claims = self.serving.claims(&metadata)?;
+        drop(metadata);
         self.serving.backup_pauses.wait(&claims).await;
-        let request = request.into_inner();
         let ticket = turns::admit(&self.serving, &claims, &R::METHOD, request.resource(), request.encoded_len()).await;
         let ticket = ticket.filter(|_| !turns::may_wait(&request));
         let response = request.serve(&self.serving, claims).await;
@@ -71,7 +72,7 @@ impl PublicApi {
             let has_written = R::METHOD.kind == Kind::Write && response.is_ok();
             ticket.finish(Answer { bytes: response.as_ref().map_or(0, Message::encoded_len), has_written });
         }
-        Ok(Response::new(response?))
+        Ok(response?)
     }
 
     pub async fn stream<R>(&self, request: Request<R>) -> Result<Response<BoxStream<R::Response>>, Status>

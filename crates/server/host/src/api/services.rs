@@ -1,26 +1,36 @@
 //! Maps every gRPC method in the proto files to its handler, and adds the services to a host's server.
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
+use conclave_proto::codec::MessageCodec;
 use conclave_proto::internal::v1::bundle_service_server::BundleServiceServer;
 use conclave_proto::internal::v1::consumer_service_server::ConsumerServiceServer;
 use conclave_proto::internal::v1::directory_service_server::DirectoryServiceServer;
 use conclave_proto::internal::v1::host_pool_service_server::HostPoolServiceServer;
 use conclave_proto::internal::v1::room_key_lookup_service_server::RoomKeyLookupServiceServer;
+use conclave_proto::internal::v1::room_lives_service_server::RoomLivesServiceServer;
 use conclave_proto::methods::{Call, Kind};
 use conclave_proto::received::session_service_server::SessionServiceServer;
 use conclave_proto::v1;
 use conclave_types::limits::{MAX_FRAME_BYTES, MAX_UNARY_BYTES};
+use futures::TryFutureExt;
 use futures::future::BoxFuture;
-use tonic::codegen::BoxStream;
+use tonic::body::Body;
+use tonic::server::Grpc;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
+use tower::{ServiceExt, service_fn};
 
-use super::bundles::{self, Bundles};
+use super::bundles::Bundles;
 use super::calls::PublicApi;
 use super::cancel_as_error::PeerCancellationAsStreamError;
+use super::encoded::{self, BytesCodec, Start};
+use super::handler::StreamHandler;
 use super::shed::Shed;
+use crate::events::feed::Element;
 use crate::serving::Serving;
 
 /// Bytes allowed for a message's other fields, in addition to a body of maximum size.
@@ -39,8 +49,61 @@ pub fn add_services(routes: Routes, serving: Arc<Serving>) -> Routes {
         .add_service(Shed::new(HostPoolServiceServer::new(api.clone()), MAX_UNARY_CALLS))
         .add_service(Shed::new(consumers, MAX_UNARY_CALLS))
         .add_service(Shed::new(DirectoryServiceServer::new(api.clone()), MAX_UNARY_CALLS))
+        .add_service(Shed::new(RoomLivesServiceServer::new(api.clone()), MAX_UNARY_CALLS))
         .add_service(Shed::new(RoomKeyLookupServiceServer::new(api), MAX_UNARY_CALLS))
         .add_service(PeerCancellationAsStreamError(sessions))
+}
+
+/// Returns the write with this gRPC path, or `None` if there is no such write.
+pub fn find_write(path: &[u8]) -> Option<Start> {
+    match HANDLERS.get(path)? {
+        Serve::Unary(Kind::Write, start) => Some(*start),
+        _ => None,
+    }
+}
+
+enum Serve {
+    Unary(Kind, Start),
+    /// Streams keep their types, because encoding them ahead would copy each event once more.
+    Stream(for<'a> fn(&'a PublicApi, http::Request<Body>) -> BoxFuture<'a, http::Response<Body>>),
+}
+
+/// Gives each service a route of its own, and thereby its own limit of concurrent calls.
+fn add_public_services(routes: Routes, api: &PublicApi) -> Routes {
+    let router = SERVICES.iter().fold(routes.into_axum_router(), |router, name| {
+        let api = api.clone();
+        let service = Shed::new(service_fn(move |request| serve(api.clone(), request)), MAX_UNARY_CALLS);
+        let service = service.map_request(|request: axum::extract::Request| request.map(Body::new));
+        router.route_service(&format!("/{name}/{{*rest}}"), service)
+    });
+    router.into()
+}
+
+async fn serve(api: PublicApi, request: http::Request<Body>) -> Result<http::Response<Body>, Infallible> {
+    Ok(match HANDLERS.get(request.uri().path().as_bytes()) {
+        Some(Serve::Unary(_, start)) => serve_unary(&api, *start, request).await,
+        Some(Serve::Stream(open)) => open(&api, request).await,
+        None => Status::unimplemented("").into_http(),
+    })
+}
+
+async fn serve_unary(api: &PublicApi, start: Start, request: http::Request<Body>) -> http::Response<Body> {
+    let method = service_fn(|request: Request<Bytes>| {
+        let (metadata, _, request) = request.into_parts();
+        start(api, metadata, request).map_ok(Response::new)
+    });
+    Grpc::new(BytesCodec).max_decoding_message_size(MAX_REQUEST_BYTES).unary(method, request).await
+}
+
+fn serve_stream<R>(api: &PublicApi, request: http::Request<Body>) -> BoxFuture<'_, http::Response<Body>>
+where
+    R: StreamHandler<Response: From<Element>>,
+{
+    Box::pin(async move {
+        let method = service_fn(|request: Request<R>| api.stream(request));
+        let codec = MessageCodec::<R::Response, R>::default();
+        Grpc::new(codec).max_decoding_message_size(MAX_REQUEST_BYTES).server_streaming(method, request).await
+    })
 }
 
 macro_rules! services {
@@ -48,41 +111,16 @@ macro_rules! services {
         unary { $($method:ident($request:ident) -> $response:ident;)* }
         streams { $($stream:ident($stream_request:ident) -> $element:ident in $element_module:ident;)* }
     })*) => {
-        $(#[tonic::async_trait]
-        impl v1::$module::$service for PublicApi {
-            $(async fn $method(&self, request: Request<v1::$request>) -> Result<Response<v1::$response>, Status> {
-                self.unary(request).await
-            })*
+        const SERVICES: &[&str] = &[$(v1::$module::SERVICE_NAME),*];
 
-            $(async fn $stream(
-                &self,
-                request: Request<v1::$stream_request>,
-            ) -> Result<Response<BoxStream<v1::$element>>, Status> {
-                self.stream(request).await
-            })*
-        })*
-
-        /// Starts the write with this gRPC path on an encoded request. Returns `None` if there is no such write.
-        pub fn start_write<'a>(
-            api: &'a PublicApi,
-            path: &[u8],
-            request: Request<Bytes>,
-        ) -> Option<BoxFuture<'a, Result<Bytes, Status>>> {
-            $($(if const { matches!(v1::$request::METHOD.kind, Kind::Write) } {
-                let serve = |request| v1::$module::$service::$method(api, request);
-                if path == v1::$request::METHOD.path.as_bytes() {
-                    return Some(Box::pin(bundles::transcode(request, serve)));
-                }
-            })*)*
-            None
-        }
-
-        fn add_public_services(routes: Routes, api: &PublicApi) -> Routes {
-            routes$(.add_service(Shed::new(
-                v1::$module::$server::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES),
-                MAX_UNARY_CALLS,
-            )))*
-        }
+        /// The handler of each public method, by its gRPC path.
+        static HANDLERS: LazyLock<HashMap<&[u8], Serve>> = LazyLock::new(|| HashMap::from([$(
+            $((
+                v1::$request::METHOD.path.as_bytes(),
+                Serve::Unary(v1::$request::METHOD.kind, encoded::start::<v1::$request>),
+            ),)*
+            $((v1::$stream_request::METHOD.path.as_bytes(), Serve::Stream(serve_stream::<v1::$stream_request>)),)*
+        )*]));
     };
 }
 

@@ -42,10 +42,7 @@ async fn calls_are_numbered_across_bundles_and_only_those_with_valid_claims_run(
     let mut client = BundleServiceClient::new(ada.channel.clone());
     let streamed = client.call_bundles(tokio_stream::iter([bundle(&ada, "a"), bundle(&ada, "b")])).await.unwrap();
     assert_eq!(outcome(streamed.into_inner()).await, (6, vec![1, 4]));
-    // Gateways of version 0.3.0 send each bundle in a call of its own.
-    let single = client.call_bundle(bundle(&ada, "c")).await.unwrap();
-    assert_eq!(outcome(single.into_inner()).await, (3, vec![1]));
-    for (key, is_written) in [("a1", true), ("b0", false), ("b1", true), ("b2", false), ("c1", true)] {
+    for (key, is_written) in [("a1", true), ("b0", false), ("b1", true), ("b2", false)] {
         assert_eq!(read(&ada, key).await.is_some(), is_written, "{key}");
     }
 }

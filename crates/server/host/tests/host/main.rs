@@ -12,6 +12,7 @@ mod claims;
 mod cluster;
 mod commits;
 mod disk_reserve;
+mod dispatch;
 mod documents;
 mod feeds;
 mod files;

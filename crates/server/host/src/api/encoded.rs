@@ -1,0 +1,75 @@
+//! Serves unary calls on encoded messages, so that tonic's server code is compiled once and not for each method.
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::ErrorReason;
+use futures::future::BoxFuture;
+use prost::Message;
+use tonic::Status;
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::metadata::MetadataMap;
+
+use super::calls::{PublicApi, Unary};
+
+/// Length of a gRPC message's prefix.
+const PREFIX_BYTES: usize = 5;
+
+/// An encoded response, with its gRPC prefix.
+pub struct Prefixed(pub Bytes);
+
+/// Starts one method on an encoded request.
+pub type Start = for<'a> fn(&'a PublicApi, MetadataMap, Bytes) -> BoxFuture<'a, Result<Prefixed, Status>>;
+
+pub fn start<R: Unary>(
+    api: &PublicApi,
+    metadata: MetadataMap,
+    request: Bytes,
+) -> BoxFuture<'_, Result<Prefixed, Status>> {
+    Box::pin(async move {
+        let request = R::decode(request).map_err(|error| ApiError::new(ErrorReason::Malformed, error.to_string()))?;
+        let response = api.unary(metadata, request).await?;
+        let length = response.encoded_len();
+        let mut prefixed = BytesMut::with_capacity(PREFIX_BYTES + length);
+        prefixed.put_uint(length as u64, PREFIX_BYTES);
+        response.encode_raw(&mut prefixed);
+        Ok(Prefixed(prefixed.freeze()))
+    })
+}
+
+/// Passes encoded messages through.
+pub struct BytesCodec;
+
+impl Codec for BytesCodec {
+    type Encode = Prefixed;
+    type Decode = Bytes;
+    type Encoder = BytesCodec;
+    type Decoder = BytesCodec;
+
+    fn encoder(&mut self) -> BytesCodec {
+        BytesCodec
+    }
+
+    fn decoder(&mut self) -> BytesCodec {
+        BytesCodec
+    }
+}
+
+impl Encoder for BytesCodec {
+    type Item = Prefixed;
+    type Error = Status;
+
+    fn encode(&mut self, Prefixed(response): Prefixed, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        // Tonic writes the prefix itself.
+        buffer.put_slice(&response[PREFIX_BYTES..]);
+        Ok(())
+    }
+}
+
+impl Decoder for BytesCodec {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
+    }
+}
