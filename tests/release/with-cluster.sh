@@ -2,7 +2,7 @@
 # Runs a command as a client of `conclave dev`. The cluster ends with the caller's namespace.
 set -euo pipefail
 log=$(mktemp)
-"$CONCLAVE_BIN" dev --hosts 1 --shards 1 --data "$(mktemp -d)" >"$log" 2>&1 &
+XDG_CONFIG_HOME=$(mktemp -d) "$CONCLAVE_BIN" dev --hosts 1 --shards 1 --data "$(mktemp -d)" >"$log" 2>&1 &
 until grep --quiet 'export .*CONCLAVE_CLUSTER_TOKEN' "$log"; do
     kill -0 $! || { cat "$log" && exit 1; }
     sleep 0.1

@@ -10,6 +10,7 @@ use conclave_client::Session;
 use conclave_proto::v1::{NewItem, SendItemsRequest};
 use conclave_tests::claims::{says, within};
 use conclave_tests::cluster::{Cluster, binary, free_address};
+use conclave_tests::site::{Need, enclosed};
 use conclave_workload::patience::eventually;
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
@@ -132,6 +133,32 @@ impl Terminal {
         self.shell.wait().await?;
         Ok(())
     }
+}
+
+/// Starts `conclave dev` with its output in a file, and waits for the greeting.
+async fn start_dev_into_a_file(home: &Path, flags: &[&str]) -> Result<Child> {
+    let log = tempfile::NamedTempFile::new()?;
+    let mut command = Command::new(binary()?);
+    command.args(["dev", "--ephemeral", "--hosts=1", "--shards=1"]).args(flags);
+    command.env_clear().env("HOME", home).env("TMPDIR", home);
+    let child = command.stdin(Stdio::null()).stdout(log.reopen()?).kill_on_drop(true).spawn()?;
+    let greeted = || async { says(&std::fs::read_to_string(&log)?, &["CONCLAVE_TOKEN=", "Ctrl-C"]) };
+    eventually("the greeting", greeted).await?;
+    Ok(child)
+}
+
+#[test]
+fn dev_with_its_output_in_a_file_writes_a_context_only_at_the_default_address() {
+    enclosed(&[Need::Isolation], Duration::from_secs(180), || async {
+        let home = TempDir::new()?;
+        let _of_a_test = start_dev_into_a_file(home.path(), &["--listen=127.0.0.1:7081"]).await?;
+        ensure!(!home.path().join(".config").exists(), "the cluster of a test has written a context");
+
+        let _of_the_user = start_dev_into_a_file(home.path(), &[]).await?;
+        let mut create = Command::new(binary()?);
+        create.args(["rooms", "create", "first-room"]).env_clear().env("HOME", home.path());
+        says(&printed(&create.output().await?)?, &["rooms/first-room"])
+    });
 }
 
 #[tokio::test]

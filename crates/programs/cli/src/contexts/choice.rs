@@ -106,7 +106,7 @@ pub fn choose(given: &Given, store: Result<Store>) -> Result<Choice> {
         if given.has_address() || (named.is_none() && given.has_credential()) {
             return Ok(unused(ended));
         }
-        bail!("{ended}\nremedy: start `conclave dev` on a terminal, or choose another with `conclave context use`");
+        bail!("{ended}\nremedy: start `conclave dev` again, or choose another with `conclave context use`");
     }
     let explanation = Some(format!("this used the context {name}, with the gateway {}", context.address()));
     Ok(Choice { defaults: defaults(given, &context), notice: None, explanation })

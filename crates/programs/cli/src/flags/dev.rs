@@ -22,7 +22,7 @@ pub struct DevFlags {
     #[arg(long, default_value = "16")]
     pub shards: String,
     /// Loopback address for the gateway to listen on; port 0 lets the system choose
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7080")]
+    #[arg(long, value_name = "HOST:PORT", default_value = DevFlags::DEFAULT_LISTEN)]
     pub listen: String,
     /// Use TLS on all connections, with a CA and certificates that are created in the data folder
     #[arg(long)]
@@ -49,4 +49,8 @@ pub struct DevFlags {
     /// Log level or filter. The default hides the warnings that Raft logs at startup until all hosts are up
     #[arg(long, default_value = "warn,openraft=error")]
     pub log: String,
+}
+
+impl DevFlags {
+    pub const DEFAULT_LISTEN: &str = "127.0.0.1:7080";
 }

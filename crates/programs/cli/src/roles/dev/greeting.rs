@@ -1,9 +1,12 @@
 //! Builds the getting-started text of a development cluster.
 //!
-//! Programs read the text from a pipe, so that form has the tokens and must not change. A terminal gets a few short
-//! lines, and the tokens go into a context.
+//! Programs read the text from a pipe or a file, so that form has the tokens and must not change. A terminal gets a few
+//! short lines. Whenever a person may have started the cluster, the tokens also go into a context.
 
+use std::fs::File;
 use std::io::IsTerminal;
+use std::os::fd::AsFd;
+use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 use anyhow::Result;
@@ -14,6 +17,7 @@ use super::tokens::{DEVELOPER, Tokens};
 use super::{Plan, store};
 use crate::config::{DevConfig, DevDataLocation};
 use crate::contexts::{Context, DevContext, Store};
+use crate::flags::DevFlags;
 
 /// Room that the console creates and opens. The example commands that `conclave dev` prints create a room with a
 /// different name.
@@ -42,13 +46,21 @@ impl<'a> Greeting<'a> {
         Ok(Greeting { folder, plan, address, config, certificates, token, console_token: tokens.for_console()? })
     }
 
-    /// Returns the text for standard output. On a terminal, also writes a context, which lasts until it is dropped.
+    /// Returns the text for standard output. For a person, also writes a context, which lasts until it is dropped.
     pub fn for_standard_output(&self) -> (String, Option<DevContext>) {
-        if !std::io::stdout().is_terminal() {
+        let is_terminal = std::io::stdout().is_terminal();
+        // A cluster at another address is a test's or a second one, which must leave the user's contexts alone.
+        let has_default_address = self.config.listen.to_string() == DevFlags::DEFAULT_LISTEN;
+        if !is_terminal && (is_output_piped() || !has_default_address) {
             return (self.with_tokens(), None);
         }
         match Store::of_user().and_then(|store| DevContext::write(&store, self.context())) {
-            Ok(context) => (self.short(&context, &shell_assignment_extending_path()), Some(context)),
+            Ok(context) if is_terminal => (self.short(&context, &shell_assignment_extending_path()), Some(context)),
+            Ok(context) => {
+                let name = &context.name;
+                eprintln!("notice: wrote the context {name}; the output has tokens too, so keep its file private\n");
+                (self.with_tokens(), Some(context))
+            }
             Err(error) => {
                 eprintln!("notice: no context was written, so the tokens follow: {error:#}\n");
                 (self.with_tokens(), None)
@@ -105,7 +117,7 @@ Ctrl-C ends the cluster; {end}
         )
     }
 
-    /// Returns the text for a pipe. It has a shell `export` line, which includes the host addresses and the cluster
+    /// Returns the text for a program. It has a shell `export` line, which includes the host addresses and the cluster
     /// token. Operator commands such as `conclave status` need these two values: the commands call hosts directly, and
     /// hosts do not accept participant tokens.
     fn with_tokens(&self) -> String {
@@ -173,6 +185,12 @@ Ctrl-C ends the cluster; {end}
     fn data(&self) -> String {
         if store::KEEPS_DATA { self.folder.display().to_string() } else { "memory".to_owned() }
     }
+}
+
+/// True for a socket too, which Node.js gives its child processes in place of a pipe.
+fn is_output_piped() -> bool {
+    let output = std::io::stdout().as_fd().try_clone_to_owned().and_then(|output| File::from(output).metadata());
+    output.is_ok_and(|output| output.file_type().is_fifo() || output.file_type().is_socket())
 }
 
 /// Returns a shell assignment that appends this binary's folder to `PATH`. Returns an empty string if `PATH` already
