@@ -1,7 +1,6 @@
 // Screens whose table server or worker is away.
 
 import { assert, cluster, gone, look, project, see, test } from "./rig.mjs";
-import { glance } from "./steps.mjs";
 
 const NO_TABLES = "No table server answers";
 const NO_WORKER = "No worker seems to be running";
@@ -27,8 +26,8 @@ test("without a table server and a worker, screens name the remedy, and recover 
     });
     for (const page of [schedules, webhooks]) await see(page, NO_WORKER, "conclave worker");
     await look(memories, "absent-table-server");
-    await glance(tables, "absent-table-server-with-data");
-    await glance(schedules, "absent-worker");
+    await look(tables, "absent-table-server-with-data");
+    await look(schedules, "absent-worker");
 
     await cluster.heal();
     await see(memories, "No memories yet");

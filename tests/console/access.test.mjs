@@ -1,21 +1,18 @@
-// Access, Usage and Audit, and a room's People and Settings. The full form runs more of the copied commands.
+// Access, Usage and Audit, and a room's People and Settings.
 
 import {
-    FULL,
     MARKUP,
     assert,
     clipboard,
     cluster,
     connect,
     gone,
-    inFullForm,
     look,
     open,
     press,
     project,
     see,
     test,
-    testInFull,
     until,
 } from "./rig.mjs";
 
@@ -39,8 +36,8 @@ async function runCopied(before = "") {
     return cluster.sh(before + (await clipboard(page)), { CONCLAVE_TOKEN: key });
 }
 
-/** Submits the open form. The full form first runs its command, if the change can be made twice. */
-async function submit(fields = {}, { twice = FULL } = {}) {
+/** Submits the open form. First runs its command, if the change can be made twice. */
+async function submit(fields = {}, { twice = true } = {}) {
     await fill(fields);
     if (twice) await runCopied();
     const button = dialog.locator("[type=submit]");
@@ -63,7 +60,7 @@ async function choose(row, item) {
 }
 
 test("an API key is created, rotated and revoked", async () => {
-    await acme.loseLeaderInFullForm("checkout");
+    await acme.loseLeader("checkout");
     await press(page, "Create key");
     await fill({ Name: `-'$(false) ${MARKUP}` });
     assert.equal((await callerOf(await runCopied())).displayName, `-'$(false) ${MARKUP}`);
@@ -94,10 +91,10 @@ test("a narrow key shows its rights, and a revocation in one room is listed and 
     await see(page, "Nothing is revoked");
 });
 
-testInFull("a token is created, checked, revoked and restored", async () => {
+test("a token is created, checked, revoked and restored", async () => {
     await acme.go(page, "access?tab=tokens");
     await press(page, "Create token");
-    if (FULL) await look(page, "access-token-form");
+    await look(page, "access-token-form");
     await submit({ Participant: "Cleo", Room: "checkout" }, { twice: true });
     const token = await takeSecret();
     await page.getByLabel("Token or key").fill(token);
@@ -105,7 +102,7 @@ testInFull("a token is created, checked, revoked and restored", async () => {
     await look(page, "access-tokens");
     for (const [kind, fields] of [
         ["Token", { "Token or its id": token }],
-        ...(FULL ? [["Participant", { Name: "Cleo" }]] : []),
+        ["Participant", { Name: "Cleo" }],
     ]) {
         await press(page, "Revoke…");
         await press(dialog, kind);
@@ -118,13 +115,13 @@ testInFull("a token is created, checked, revoked and restored", async () => {
     }
 });
 
-testInFull("a provider's form keeps its draft after an error", async () => {
+test("a provider's form keeps its draft after an error", async () => {
     await acme.go(page, "access?tab=providers");
     await press(page, "Add provider");
     await fill({ Id: "login", Issuer: "login", "Client id": "web", Value: "leads", Scopes: "project\n" });
     await press(dialog, "Save");
     await see(dialog, "must be an https URL");
-    if (FULL) await look(page, "access-provider-form");
+    await look(page, "access-provider-form");
     // Nothing calls an issuer before a token names it.
     await submit({ Issuer: `${cluster.address}/issuer` }, { twice: true });
     await see(page, "If groups has “leads”");
@@ -176,7 +173,7 @@ test("Settings changes limits, and writes a secret without ever reading it", asy
         ["Limits of files", "Files"],
         ["Messages kept", "Messages"],
     ];
-    for (const [name, field] of edits.slice(0, FULL ? 3 : 1)) {
+    for (const [name, field] of edits) {
         const card = page.getByRole("region", { name });
         await see(card, /iB/);
         await press(card, "Edit");
@@ -191,13 +188,12 @@ test("Settings changes limits, and writes a secret without ever reading it", asy
     assert.equal(await acme.sh("conclave room secrets get checkout stripe"), "hunter2");
     assert.doesNotMatch([await page.content(), await clipboard(page), calls].join(), /hunter2|GetSecret/);
     await look(page, "settings");
-    if (!inFullForm("deleting the secret")) return;
     await choose("stripe", "Delete");
     await submit();
     await gone(page, "stripe");
 });
 
-testInFull("an export and a fork keep a large integer, and the fork is deleted", async () => {
+test("an export and a fork keep a large integer, and the fork is deleted", async () => {
     await press(page, "Export");
     const [archive] = await Promise.all([page.waitForEvent("download"), submit()]);
     await acme.sh(`conclave rooms import imported ${await archive.path()}`);

@@ -1,13 +1,12 @@
 // The screens Mailboxes and Routes.
 
-import { MARKUP, assert, gone, look, press, project, see, test, testInFull } from "./rig.mjs";
+import { MARKUP, assert, gone, look, press, project, see, test } from "./rig.mjs";
 import {
     choose,
     copiedCommand,
     deleteRecord,
     dialog,
     field,
-    glance,
     openRow,
     panel,
     returnToTab,
@@ -31,7 +30,7 @@ test("a mailbox is created, sends a mail to another, and is changed and deleted"
     assert.match(await ada.sh("conclave room queue peek checkout inbox --output json"), /img src/);
     await choose(page, "Mailbox actions", "Edit");
     await field(dialog(page), "Public").check();
-    await glance(page, "mailboxes-edit");
+    await look(page, "mailboxes-edit");
     await submit(page, "Save");
     await see(panel(page), "Any sender");
     await choose(page, "Mailbox actions", "Edit");
@@ -53,7 +52,7 @@ test("a route gains and loses rules, is paused, and is deleted", async () => {
     await press(page, "Set rule…");
     await press(dialog(page), "Queue");
     await field(dialog(page), "Public").check();
-    await glance(page, "routes-rule");
+    await look(page, "routes-rule");
     await submit(page, "Save", { Path: "/orders", Queue: "orders" });
     await press(page, "Set rule…");
     await press(dialog(page), "Port of a service");
@@ -71,7 +70,7 @@ test("a route gains and loses rules, is paused, and is deleted", async () => {
     await deleteRecord(page, "Route actions", "No routes yet");
 });
 
-testInFull("a route on the second page opens", async () => {
+test("a route on the second page opens", async () => {
     const rules = [{ target: { case: "port", value: 8080 } }];
     const domains = Array.from({ length: 101 }, (_, index) => `site-${100 + index}.localhost`);
     for (const domain of domains.slice(0, -1)) await ada.raw.createRoute({ parent: "rooms/checkout", domain, rules });

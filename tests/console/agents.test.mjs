@@ -1,7 +1,7 @@
 // The screens Tools and Logs. engine/logs.test.mjs has the logs of containers.
 
 import { MARKUP, assert, gone, look, press, project, see, test } from "./rig.mjs";
-import { copiedCommand, dialog, field, glance, openRow, panel, returnToTab, submit } from "./steps.mjs";
+import { copiedCommand, dialog, field, openRow, panel, returnToTab, submit } from "./steps.mjs";
 
 const shop = await project("agents");
 const [ada, agent] = await Promise.all([shop.person("Ada"), shop.person("biller", { role: "agent" })]);
@@ -10,7 +10,7 @@ const page = await ada.open("rooms/checkout/tools");
 
 test("a tool appears, is called, and leaves with its offer", async () => {
     await see(page, "No tools on offer");
-    await glance(page, "tools-empty");
+    await look(page, "tools-empty");
     const inputSchema = { type: "object", properties: { text: { type: "string" } } };
     const shout = { description: MARKUP, inputSchema, run: ({ text }) => text.toUpperCase() };
     const refuse = () => Promise.reject(new Error("the ledger is closed"));
@@ -36,7 +36,7 @@ test("a tool appears, is called, and leaves with its offer", async () => {
 test("an agent's log entries appear live, as text and whole", async () => {
     await shop.go(page, "rooms/checkout/logs");
     await see(page, "Waiting for entries", "None now");
-    await glance(page, "logs-empty");
+    await look(page, "logs-empty");
     const { participants } = await agent.raw.listParticipants({ parent: "rooms/checkout" });
     const to = participants.flatMap(({ name }) => /conclave-meshagent#.*/.exec(name) ?? []);
     const log = (type, json) => {

@@ -4,7 +4,6 @@ import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import {
-    FULL,
     after,
     api,
     assert,
@@ -19,18 +18,15 @@ import {
     press,
     project,
     see,
-    smallOrFull,
     startCluster,
     startProxy,
     temporaryFolder,
     test,
-    testInFull,
     until,
 } from "./rig.mjs";
 
 const { ClusterSeverity: Severity, ClusterHost_Stop: Stop } = api;
-const SHARDS = Number(process.env.CONSOLE_SHARDS ?? smallOrFull(4, 32));
-const ALL_SCREENS = FULL || process.env.CONSOLE_PICTURES;
+const SHARDS = Number(process.env.CONSOLE_SHARDS ?? 32);
 const folder = temporaryFolder();
 const [repository, keyFile] = [join(folder, "backups"), join(folder, "key")];
 writeFileSync(keyFile, "a key of this test, which is long enough");
@@ -130,7 +126,7 @@ test("a healthy cluster shows its verdict, load, disks, shards and gateways", as
     await underLoad(busy);
     await see(page, "the cluster can lose any one host", "Live view");
     for (const host of cluster.hosts) await see(rowOf(host.address), "Serving", "Yes, one host at a time", /\d+%/);
-    if (ALL_SCREENS) await look(page, "cluster-healthy");
+    await look(page, "cluster-healthy");
     const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Download report")]);
     assert.equal(JSON.parse(readFileSync(await download.path())).hosts.length, 3);
     await rowOf(cluster.hosts[0].address).press("Enter");
@@ -146,7 +142,7 @@ test("a healthy cluster shows its verdict, load, disks, shards and gateways", as
     })) {
         await go(page, url(tab));
         await see(page, text);
-        if (ALL_SCREENS) await look(page, `cluster-${tab}`);
+        await look(page, `cluster-${tab}`);
     }
 });
 
@@ -154,7 +150,7 @@ test("a backup is taken, and a spoilt room comes back from it", async () => {
     await put("checkout", "9007199254740993");
     await go(page, url("backups"));
     await see(page, "No good backup is on record", "No backups yet");
-    if (ALL_SCREENS) await look(page, "backups-empty");
+    await look(page, "backups-empty");
     await press(page, "Back up now");
     await see(page, "Backup of the cluster succeeded", "The last good backup was");
     await put("checkout", "spoilt");
@@ -201,7 +197,7 @@ test("a new host is drained, resumed, drained again and removed", async () => {
     const added = cluster.spawn("host", "--data=host-3", `--listen=${address}`, `--join=${cluster.hosts[0].address}`);
     const host = async () => (await status()).hosts.find((host) => host.address === address);
     await until(async () => (await host()).replicas > 0);
-    if (ALL_SCREENS) await underLoad(() => see(page, address).then(() => look(page, "cluster-moving")));
+    await underLoad(() => see(page, address).then(() => look(page, "cluster-moving")));
     await choose(address, "Drain…");
     await press(dialog, "Drain");
     await dialog.waitFor({ state: "detached" });
@@ -226,13 +222,12 @@ test("after the loss of one host, the others are not safe to stop", async () => 
     await see(page, `${SHARDS} shards cannot lose another host`, `${third.address} stopped answering`);
     await see(rowOf(third.address), "Down", "Yes, it serves nothing");
     await see(rowOf(first.address), `No, ${SHARDS} shards would stop`);
-    if (ALL_SCREENS) await underLoad(() => busy().then(() => look(page, "cluster")));
-    else await look(page, "cluster");
+    await underLoad(() => busy().then(() => look(page, "cluster")));
 });
 
 test("with two of three hosts down, the screen stays live", async () => {
     // A host that hangs makes each status wait for a timeout.
-    cluster.hosts[0].process.kill(smallOrFull("SIGKILL", "SIGSTOP"));
+    cluster.hosts[0].process.kill("SIGSTOP");
     await see(page, "No room is served", "start the hosts that are down", "Live view");
     const { verdict, hosts } = await status();
     assert.equal(verdict.severity, Severity.CRITICAL);
@@ -256,7 +251,7 @@ test("a gateway that starts with two of three hosts down only lets an operator l
     await second.getByLabel("Key or token").fill(cluster.operatorKey);
     await press(second, "Sign in");
     await see(second, "No room is served", "The last backup was", "Live view");
-    if (ALL_SCREENS) await look(second, "cluster-down");
+    await look(second, "cluster-down");
     assert.equal((await listing).backups.length, 2);
     for (const { reason: error } of await others) assert.equal(error?.reason, "NO_LEADER");
 });
@@ -264,10 +259,10 @@ test("a gateway that starts with two of three hosts down only lets an operator l
 test("the screen that lost its gateway keeps its data, shows its age, and calls no host safe", async () => {
     await see(page, /data from \d+ \w+ ago/, /Last verdict, .* No room is served/);
     await see(rowOf(cluster.hosts[1].address), "Unknown, the status is old");
-    if (ALL_SCREENS) await look(page, "cluster-stale");
+    await look(page, "cluster-stale");
 });
 
-testInFull("the screen follows the recovery", async () => {
+test("the screen follows the recovery", async () => {
     await cluster.hosts[0].kill();
     cluster.gateway.start();
     await see(page, "Live view");

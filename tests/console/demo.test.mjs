@@ -1,19 +1,6 @@
 // `conclave dev --demo`: its link opens everything, and its programs do real work.
 
-import {
-    FULL,
-    assert,
-    connect,
-    go,
-    inFullForm,
-    look,
-    open,
-    see,
-    smallOrFull,
-    temporaryFolder,
-    test,
-    until,
-} from "./rig.mjs";
+import { assert, connect, go, look, open, see, temporaryFolder, test, until } from "./rig.mjs";
 import { dev, linkOf } from "./rig/dev.mjs";
 import { ASSETS, startProxy } from "./rig/proxy.mjs";
 
@@ -41,19 +28,17 @@ const invoiced = async () => (await read("state/totals/invoices")).entry.json;
 await start();
 
 test("the printed link opens the room, the team, the parc room and the cluster", async () => {
-    // The full form makes the picture for the docs, which needs some history.
-    await until(async () => (await invoiced()) >= smallOrFull(1, 290), 600_000);
+    // The picture for the docs needs some history.
+    await until(async () => (await invoiced()) >= 290, 600_000);
     const url = ASSETS ? await startProxy(address) : address;
     const page = await open(link.replace(address, url));
     await see(page, /dead letter/, "Committed 4 writes", "biller-1", "runbook");
     assert.doesNotMatch(page.url(), /token/);
-    if (inFullForm("the details of an event")) {
-        // The rows stand still under the pointer.
-        await page.mouse.move(700, 600);
-        await page.getByText("Committed 4 writes").first().click();
-        await page.mouse.move(0, 0);
-        await look(page, "room");
-    }
+    // The rows stand still under the pointer.
+    await page.mouse.move(700, 600);
+    await page.getByText("Committed 4 writes").first().click();
+    await page.mouse.move(0, 0);
+    await look(page, "room");
     for (const [path, ...texts] of [
         ["p/default/rooms/checkout/queues/invoices", "Items per second"],
         ["p/default/teams/storefront", "reviewer", /Add the API for/],
@@ -62,7 +47,7 @@ test("the printed link opens the room, the team, the parc room and the cluster",
     ]) {
         await go(page, `${url}/console/${path}`);
         await see(page, ...texts);
-        if (FULL) await look(page, `demo-${path.split("/").at(-1)}`);
+        await look(page, `demo-${path.split("/").at(-1)}`);
     }
     await page.close();
 });

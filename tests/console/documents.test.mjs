@@ -1,7 +1,7 @@
 // The screen Documents.
 
-import { MARKUP, Y, assert, cluster, gone, look, open, press, project, see, smallOrFull, test, until } from "./rig.mjs";
-import { choose, dialog, field, glance, openRow, runShownCode, submit } from "./steps.mjs";
+import { MARKUP, Y, assert, cluster, gone, look, open, press, project, see, test, until } from "./rig.mjs";
+import { choose, dialog, field, openRow, runShownCode, submit } from "./steps.mjs";
 
 const shop = await project("documents");
 const [ada, bela] = await Promise.all([shop.person("Ada"), shop.person("Bela")]);
@@ -105,7 +105,7 @@ test("a version is compared and restored, and the past stays readable", async ()
     const at = await savedAfter(page);
     await openRow(page, "First report");
     await see(dialog(page).locator("ins"), "Meanwhile.");
-    await glance(page, "documents-version");
+    await look(page, "documents-version");
     await submit(page, "Restore");
     [text] = text.split("\n");
     await shows(page, other);
@@ -137,31 +137,33 @@ test("other Yjs types are a live tree", async () => {
     await see(page, "cards", MARKUP);
     doc.getMap("board").set("account", 9007199254740993n);
     await see(page, "9007199254740993");
-    await glance(page, "documents-tree");
+    await look(page, "documents-tree");
 });
 
-test("the editor says why an edit is not saved, and saves again after an undo", async () => {
+test("the editor says that an edit is too large, and saves again after an undo", () =>
+    checkRefusedPaste("oversized", 0, 33_000, /^Not saved: .*the limit is/));
+
+// The ballast fills the document to 31 of its 32 MiB.
+test("the editor says that the document is full, and saves again after an undo", () =>
+    checkRefusedPaste("full", 65, 21_000, /^Not saved: The document would be over/));
+
+async function checkRefusedPaste(path, ballastPieces, pastedLines, reason) {
     await press(page, "New document");
-    await submit(page, "Create", { Path: "full" });
+    await submit(page, "Create", { Path: path });
     text = "";
     await shows(page);
-    await insert("full", (text = "a\r\nb"));
+    await insert(path, (text = "a\r\nb"));
     await until(async () => (await page.locator(".cm-line").count()) === 2);
-    // The small form exceeds the limit of an update. The full form first fills the document to 31 of its 32 MiB.
-    for (let piece = 0; piece < smallOrFull(0, 65); piece++)
-        await insert("full", "x".repeat(500_000), `ballast${piece % 2}`);
-    await page.evaluate(
-        (lines) => navigator.clipboard.writeText(`${"x".repeat(99)}\n`.repeat(lines)),
-        smallOrFull(33_000, 21_000),
-    );
+    for (let piece = 0; piece < ballastPieces; piece++) await insert(path, "x".repeat(500_000), `ballast${piece % 2}`);
+    await page.evaluate((lines) => navigator.clipboard.writeText(`${"x".repeat(99)}\n`.repeat(lines)), pastedLines);
     await page.locator(".cm-content").press("Control+V");
-    await see(saving(page), smallOrFull(/^Not saved: .*the limit is/, /^Not saved: The document would be over/));
+    await see(saving(page), reason);
     await page.keyboard.press("Control+z");
     const revision = await savedAfter(page);
     await type(page, "short");
     await savedAfter(page, revision);
-    assert.equal(await stored("full"), text);
+    assert.equal(await stored(path), text);
     await choose(page, "Document actions", "Delete");
     await submit(page, "Delete");
-    await gone(page, "full");
-});
+    await gone(page, path);
+}

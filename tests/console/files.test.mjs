@@ -3,18 +3,7 @@
 import { randomBytes } from "node:crypto";
 
 import { MARKUP, assert, look, press, project, see, test, until } from "./rig.mjs";
-import {
-    choose,
-    copiedCommand,
-    dialog,
-    downloaded,
-    field,
-    glance,
-    openRow,
-    panel,
-    runShownCode,
-    submit,
-} from "./steps.mjs";
+import { choose, copiedCommand, dialog, downloaded, field, openRow, panel, runShownCode, submit } from "./steps.mjs";
 
 const shop = await project("files");
 const [ada, bela] = await Promise.all([shop.person("Ada"), shop.person("Bela")]);
@@ -22,7 +11,7 @@ const room = await bela.room("checkout");
 const page = await ada.open("rooms/checkout/files");
 
 test("another person's files appear live, and previews run nothing", async () => {
-    await shop.loseLeaderInFullForm("checkout");
+    await shop.loseLeader("checkout");
     await runShownCode(page, bela, "files");
     await see(page, "hello.txt");
     await room.files.write("<b>.svg", `<svg onload="alert(1)">${MARKUP}</svg>`, { contentType: "image/svg+xml" });
@@ -38,7 +27,7 @@ test("an upload shows its progress, and a download and a signed link return its 
     const buffer = randomBytes(600 << 10);
     await page.route("**/FinishUpload", async (route) => {
         await see(dialog(page), "600 KiB of 600 KiB");
-        await glance(page, "files-upload");
+        await look(page, "files-upload");
         await route.continue();
     });
     await press(page, "Upload");

@@ -1,7 +1,7 @@
 // Home and the list of rooms.
 
 import { range, reject, send } from "./queues/fill.mjs";
-import { FULL, assert, gone, look, press, project, see, test, until } from "./rig.mjs";
+import { assert, gone, look, press, project, see, test, until } from "./rig.mjs";
 
 const owner = await project("harbour");
 const { raw } = owner;
@@ -14,18 +14,17 @@ const returnToTab = () => page.evaluate(() => dispatchEvent(new Event("visibilit
 
 test("the commands of the first steps work, and the steps tick themselves off", async () => {
     await see(steps, "0 of 4 done");
-    if (FULL) await look(page, "home-empty");
+    await look(page, "home-empty");
     for (const done of range(4)) {
         await see(steps, `${done} of 4 done`);
         const command = (await steps.locator("pre").innerText()).split("\n").at(-1);
         await owner.sh(command);
-        if (!FULL) await returnToTab();
     }
     await gone(page, "First steps");
 });
 
 test("problems come worst first, and lead to their remedy", async () => {
-    await owner.loseLeaderInFullForm("checkout");
+    await owner.loseLeader("checkout");
     for (const name of ["checkout", "support-desk"]) await raw.createRoom({ name: `rooms/${name}` });
     await reject(raw, "rooms/checkout/queues/invoices", range(37, String), "tax service: 503");
     await send(raw, "rooms/support-desk/queues/replies", range(120, String));

@@ -1,7 +1,7 @@
 // The screens and the commands for streams, jobs and pools.
 
 import { MARKUP, assert, look, press, project, see, test } from "./rig.mjs";
-import { choose, copiedCommand, downloaded, glance, openRow, panel, runShownCode, submit } from "./steps.mjs";
+import { choose, copiedCommand, downloaded, openRow, panel, runShownCode, submit } from "./steps.mjs";
 
 const shop = await project("jobs");
 const ada = await shop.person("Ada");
@@ -34,7 +34,7 @@ test("a job waits in the pool, and is cancelled or shows its result", async () =
     await runShownCode(page, ada, "jobs");
     await shop.go(page, "rooms/chat/queues/prompts?show=pool");
     await see(page, "1 room with items", "All rooms");
-    await glance(page, "pool");
+    await look(page, "pool");
     assert.equal((await json("pools get prompts")).ready, 2);
     await shop.go(page, "rooms/chat/queues/prompts?show=jobs&job=prompts-2");
     await press(page, "Cancel job…");

@@ -1,7 +1,7 @@
 // The screen Memories.
 
 import { MARKUP, assert, gone, look, press, project, see, test } from "./rig.mjs";
-import { copiedCommand, dialog, field, glance, openRow, returnToTab, runShownCode, submit } from "./steps.mjs";
+import { copiedCommand, dialog, field, openRow, returnToTab, runShownCode, submit } from "./steps.mjs";
 
 const shop = await project("memories");
 const ada = await shop.person("Ada");
@@ -25,7 +25,7 @@ test("a memory is filled, searched, and read exactly", async () => {
     await field(page, "Recall by words").fill("");
     await openRow(page, "Invoice");
     await see(dialog(page), "9007199254740993");
-    await glance(page, "memories-record");
+    await look(page, "memories-record");
 });
 
 test("an entity, a relationship, a source and the memory are deleted", async () => {
@@ -34,7 +34,7 @@ test("an entity, a relationship, a source and the memory are deleted", async () 
     await gone(records, "Invoice");
     await field(page, "Dataset").selectOption("RELATIONSHIP");
     await see(records, "MENTIONS");
-    await glance(page, "memories-relationships");
+    await look(page, "memories-relationships");
     await openRow(page, /MENTIONS.*Paris$/);
     await press(page, "Delete record…");
     await ada.sh(await copiedCommand(page));

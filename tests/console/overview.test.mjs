@@ -1,20 +1,6 @@
 // A room's Overview.
 
-import {
-    FULL,
-    MARKUP,
-    assert,
-    clipboard,
-    cluster,
-    gone,
-    look,
-    press,
-    project,
-    see,
-    smallOrFull,
-    test,
-    until,
-} from "./rig.mjs";
+import { MARKUP, assert, clipboard, cluster, gone, look, press, project, see, test, until } from "./rig.mjs";
 
 const acme = await project("overview");
 const [ada, bela, biller] = await Promise.all([
@@ -133,7 +119,7 @@ test("the filter finds whole commits, markup stays text, and dropped history is 
     await events.getByText("Changed greeting").click();
     await see(events, "old value no longer kept");
     await see(events.locator(".overview-detail"), MARKUP);
-    if (FULL) await look(page, "overview-dropped");
+    await look(page, "overview-dropped");
     await page.mouse.move(0, 0);
     await ada.raw.putEntry(entry("meanwhile", "1"));
     await page.keyboard.press("Escape");
@@ -155,7 +141,7 @@ test("two people each see what they may, also after the loss of the room's leade
 });
 
 test("a long history scrolls with few rows in the page, and stays loaded as events arrive", async () => {
-    const count = smallOrFull(2000, 40_000);
+    const count = 40_000;
     const long = await ada.room("long");
     for (let posted = 0; posted < count; posted += 500) {
         await Promise.all(Array.from({ length: 500 }, (_, index) => long.messages.post(`event ${posted + index}`)));
@@ -171,7 +157,7 @@ test("a long history scrolls with few rows in the page, and stays loaded as even
     }
     assert.ok((await table.getByRole("row").count()) < 50);
     assert.equal(Math.round((await height()) / 36), count);
-    if (FULL) console.log(`${await scrollCostMs(table)} ms of processor time for each frame, with ${count} events`);
+    console.log(`${await scrollCostMs(table)} ms of processor time for each frame, with ${count} events`);
     await long.messages.post("one more");
     await table.evaluate((element) => (element.scrollTop = 0));
     await see(events, "“one more”");

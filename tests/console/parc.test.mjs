@@ -1,14 +1,12 @@
 // parc's dashboard, with parc's own tokens and as a tab of a room.
 
 import {
-    FULL,
     MARKUP,
     assert,
     clipboard,
     cluster,
     gone,
     library,
-    inFullForm,
     look,
     open,
     press,
@@ -17,7 +15,6 @@ import {
     test,
     until,
 } from "./rig.mjs";
-import { glance } from "./steps.mjs";
 
 const games = await project("games");
 const { token, view_token: viewToken } = await games.http("POST", "/parc/rooms", { id: "auction" });
@@ -79,7 +76,7 @@ test("an action is a form whose numbers stay exact, and whose command works", as
     await see(page.getByRole("table"), "9007199254740993");
     await tab("Audit");
     await see(page, "invalid_param_type", '"lot": "vase"');
-    if (FULL) await look(page, "parc-audit");
+    await look(page, "parc-audit");
 });
 
 test("an expression gives its value or its error", async () => {
@@ -92,7 +89,7 @@ test("an expression gives its value or its error", async () => {
         await press(page, "Evaluate");
         await see(page, answer);
     }
-    if (FULL) await look(page, "parc-expressions");
+    await look(page, "parc-expressions");
 });
 
 test("the view token only reads, and only the room token views as another agent", async () => {
@@ -118,19 +115,19 @@ test("the room's events fold away heartbeats, and show them on request", async (
     await bela.invoke("_heartbeat", { status: "thinking" });
     await gone(events, folded);
     assert.deepEqual(await events.getByRole("row").allInnerTexts(), rows);
-    await glance(overview, "parc-events");
+    await look(overview, "parc-events");
     await events.getByRole("button", { name: /heartbeat/ }).click();
     await see(events, /^Hide \d+ heartbeats?$/, "parc/presence/");
     await overview.close();
 });
 
-test("the owner acts as an agent in the console, and the viewer sees it (full form: with a host lost)", async () => {
+test("the owner acts as an agent in the console, and the viewer sees it, with a host lost", async () => {
     const second = await games.open("rooms/auction/actions?tab=state");
     await see(second, "budget");
-    if (FULL) await look(second, "parc-state");
+    await look(second, "parc-state");
     await second.getByLabel("View and act as").selectOption("ada");
     await gone(second, "budget");
-    if (inFullForm("the loss of the leader")) await (await cluster.leaderOf("auction", games.name)).kill();
+    await (await cluster.leaderOf("auction", games.name)).kill();
     await until(() => bela.invoke("_heartbeat"));
     await tab("Messages", second);
     await second.getByLabel("New message").fill("Going once");

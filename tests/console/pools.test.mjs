@@ -2,11 +2,11 @@
 
 import { fileURLToPath } from "node:url";
 
-import { LIBRARY, Node, after, assert, project, smallOrFull, startCluster, test, until } from "./rig.mjs";
+import { LIBRARY, Node, after, assert, project, startCluster, test, until } from "./rig.mjs";
 
-const ROOMS = smallOrFull(120, 10_000);
-const SHARDS = smallOrFull(8, 128);
-const ROOMS_PER_FAULT = smallOrFull(24, 250);
+const ROOMS = 10_000;
+const SHARDS = 128;
+const ROOMS_PER_FAULT = 250;
 const cluster = await startCluster({ shards: SHARDS });
 const { raw, key } = await project("default", cluster);
 const command = [process.execPath, fileURLToPath(new URL("pools/worker.mjs", import.meta.url)), LIBRARY];
@@ -48,7 +48,7 @@ test("each job in a remaining room commits exactly once", async () => {
         );
         await (faults = faults.then(() => FAULTS[turn % FAULTS.length](Math.floor(turn / FAULTS.length))));
     });
-    await until(async () => (await raw.getPool({ name: "pools/jobs" })).roomCount === 0n, smallOrFull(90_000, 600_000));
+    await until(async () => (await raw.getPool({ name: "pools/jobs" })).roomCount === 0n, 600_000);
     await inEachRoom(async (parent, room) => {
         if (isDeleted(room)) return;
         const { entries } = await raw.listEntries({ parent });

@@ -3,22 +3,7 @@
 import { readFileSync } from "node:fs";
 
 import { fail, range, reject, send } from "./queues/fill.mjs";
-import {
-    FULL,
-    MARKUP,
-    assert,
-    clipboard,
-    cluster,
-    gone,
-    look,
-    press,
-    project,
-    see,
-    smallOrFull,
-    test,
-    testInFull,
-    until,
-} from "./rig.mjs";
+import { MARKUP, assert, clipboard, cluster, gone, look, press, project, see, test, until } from "./rig.mjs";
 
 const shop = await project("billing");
 const [ada, { raw }] = await Promise.all([shop.person("Ada Novak"), shop.person("shop", { role: "agent" })]);
@@ -68,10 +53,10 @@ test("an empty room shows code, and a form creates a queue", async () => {
     await press(page, "Create queue");
     await dialog.getByLabel("Name").fill("invoices");
     await dialog.getByLabel("Attempts").fill("5");
-    if (FULL) await look(page, "queue-create");
+    await look(page, "queue-create");
     await submit("Create queue");
     await see(page, "No item is ready", "5 attempts");
-    if (FULL) await look(page, "queue-empty");
+    await look(page, "queue-empty");
 });
 
 test("dead letters appear by cause, with the newest attempt first, and looking leases nothing", async () => {
@@ -122,7 +107,7 @@ test("a second person sees the redrive of one item, a selection and a cause, but
     await press(page, "Redrive 2");
     await see(other, "Redrive 2");
     assert.equal((await read()).readyCount, 662n + 33n);
-    if (FULL) await look(other, "queue-reader");
+    await look(other, "queue-reader");
     await shop.go(other, "rooms");
     await other.getByLabel("Name of the room").fill("checkout");
     await press(other, "Open");
@@ -160,7 +145,7 @@ test("markup stays text, and a large body survives export and edit", async () =>
 });
 
 test("a long queue draws few rows, scrolls to its end and is searched", async () => {
-    const count = smallOrFull(1100, 10_000);
+    const count = 10_000;
     await send(
         raw,
         "rooms/checkout/queues/emails",
@@ -213,7 +198,7 @@ test("a queue is paused, configured, purged, filled and deleted", async () => {
     await assert.rejects(read(emails), { reason: "QUEUE_NOT_FOUND" });
 });
 
-testInFull("the screen stays live through the loss of the leader", async () => {
+test("the screen stays live through the loss of the leader", async () => {
     await shop.go(page, "rooms/checkout/queues/odd");
     await see(page, "9007199254740993");
     await (await cluster.leaderOf("checkout", shop.name)).kill();

@@ -4,12 +4,12 @@ import { browser, go, open } from "./rig/browser.mjs";
 import { Cluster } from "./rig/cluster.mjs";
 import { buildLibrary } from "./rig/library.mjs";
 import { ASSETS, startProxy } from "./rig/proxy.mjs";
-import { after, inFullForm, temporaryFolder, until } from "./rig/support.mjs";
+import { after, temporaryFolder, until } from "./rig/support.mjs";
 
 export { default as assert } from "node:assert/strict";
 export { axe, clipboard, faults, go, gone, look, open, picture, press, see } from "./rig/browser.mjs";
 export { Node, freeAddress } from "./rig/cluster.mjs";
-export { FULL, after, inFullForm, smallOrFull, temporaryFolder, test, testInFull, until } from "./rig/support.mjs";
+export { after, temporaryFolder, test, until } from "./rig/support.mjs";
 export { startProxy };
 
 /** Text that must stay text. If it became markup, the page would break its content policy and fail the test. */
@@ -68,13 +68,13 @@ export async function project(name, on = cluster) {
         );
     }
 
-    async function loseLeaderInFullForm(room) {
-        if (inFullForm("the loss of the leader")) await (await on.leaderOf(room, name)).kill();
+    async function loseLeader(room) {
+        await (await on.leaderOf(room, name)).kill();
     }
 
     const key = await until(() => on.sh(`conclave keys create --project ${name} --display-name Owner`));
     const owner = await holderOf(key, { CONCLAVE_API_KEY: key });
-    return { ...owner, name, key, url, person, loseLeaderInFullForm, go: (page, path) => go(page, url(path)) };
+    return { ...owner, name, key, url, person, loseLeader, go: (page, path) => go(page, url(path)) };
 }
 
 async function http(token, method, url, body) {

@@ -6,20 +6,16 @@ import { setTimeout } from "node:timers/promises";
 import { cluster } from "./rig.mjs";
 import { browser, faults, pages, picture } from "./rig/browser.mjs";
 import { nodes } from "./rig/cluster.mjs";
-import { cleanups, inFullForm, running, smallOrFull, tests } from "./rig/support.mjs";
+import { cleanups, tests } from "./rig/support.mjs";
 
-const TEST_MS = smallOrFull(240_000, 900_000);
+const TEST_MS = 900_000;
 const ONLY = new RegExp(process.env.CONSOLE_ONLY ?? "");
-/** Areas that take long. The small form runs them only if they are named. */
-const SLOW = ["absence", "chat", "cluster", "demo", "oidc", "parc", "pools", "teams", "webhooks"];
 const all = readdirSync(new URL(".", import.meta.url)).flatMap((file) => /(.*)\.test\.mjs$/.exec(file)?.[1] ?? []);
 let failures = 0;
 
 process.on("unhandledRejection", (error) => faults.push(`unhandled: ${error?.stack ?? error}`));
-inFullForm("the dark theme, a narrow window, and axe on further forms", "all screens");
 
-const isWanted = (area) => !SLOW.includes(area) || inFullForm("every test", area);
-for (const area of process.argv.length > 2 ? process.argv.slice(2) : all.filter(isWanted)) {
+for (const area of process.argv.length > 2 ? process.argv.slice(2) : all) {
     const isLoaded = await attempt(`${area}: setup`, () => import(`./${area}.test.mjs`));
     for (const { name, run } of tests.splice(0)) {
         if (isLoaded && ONLY.test(name)) await attempt(`${area}: ${name}`, run);
@@ -37,7 +33,6 @@ process.exit(failures > 0 ? 1 : 0);
 
 /** Runs one step and reports it. Returns false if it threw. */
 async function attempt(name, run) {
-    running.name = name;
     const began = Date.now();
     let hasThrown = false;
     try {

@@ -1,7 +1,7 @@
 // The screen Schedules.
 
 import { MARKUP, assert, look, press, project, see, test } from "./rig.mjs";
-import { choose, copiedCommand, field, glance, openRow, panel, runShownCode, submit } from "./steps.mjs";
+import { choose, copiedCommand, field, openRow, panel, runShownCode, submit } from "./steps.mjs";
 
 const shop = await project("schedules");
 const [ada, bela] = await Promise.all([shop.person("Ada"), shop.person("Bela")]);
@@ -10,7 +10,7 @@ const page = await ada.open("rooms/checkout/schedules");
 const stored = async (id) => (await ada.raw.getSchedule({ name: `rooms/checkout/schedules/${id}` })).schedule;
 
 test("a schedule is created and run, beside that of another person", async () => {
-    await shop.loseLeaderInFullForm("checkout");
+    await shop.loseLeader("checkout");
     await runShownCode(page, bela, "schedules");
     await press(page, "New schedule");
     await submit(page, "Save", { Name: "digest", Queue: "emails", Expression: "0 9 29 2 *", Body: MARKUP });
@@ -24,7 +24,7 @@ test("an edit keeps the next run, and its command works", async () => {
     const before = await stored("report");
     await openRow(page, "report");
     await choose(page, "Schedule actions", "Edit");
-    await glance(page, "schedules-edit");
+    await look(page, "schedules-edit");
     await field(page, "Body").fill("it's time");
     await ada.sh(await copiedCommand(page));
     assert.equal(Buffer.from((await stored("report")).settings.body).toString(), "it's time");

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 
 import { MARKUP, after, look, press, project, see, test, until } from "./rig.mjs";
-import { choose, copiedCommand, glance, panel, submit } from "./steps.mjs";
+import { choose, copiedCommand, panel, submit } from "./steps.mjs";
 
 const shop = await project("services");
 const [ada, bela] = await Promise.all([shop.person("Ada"), shop.person("Bela")]);
@@ -12,7 +12,7 @@ await bela.room("checkout");
 const page = await ada.open("rooms/checkout/services");
 
 test("a service is deployed and restarted, and another person's pause appears live", async () => {
-    await shop.loseLeaderInFullForm("checkout");
+    await shop.loseLeader("checkout");
     let calls = 0;
     const server = createServer((_, response) => response.end(String(++calls)));
     await once(server.listen(0, "127.0.0.1"), "listening");
@@ -24,7 +24,7 @@ test("a service is deployed and restarted, and another person's pause appears li
         ports: [{ num: port, liveness: "/" }],
     };
     await see(page, "conclave services deploy checkout");
-    await glance(page, "services-empty");
+    await look(page, "services-empty");
     await press(page, "New service");
     await submit(page, "Deploy", { Spec: JSON.stringify(spec) });
     await see(panel(page), "Running", MARKUP);

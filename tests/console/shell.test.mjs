@@ -2,21 +2,7 @@
 
 import { readFileSync } from "node:fs";
 
-import {
-    MARKUP,
-    assert,
-    clipboard,
-    cluster,
-    gone,
-    look,
-    open,
-    press,
-    project,
-    see,
-    smallOrFull,
-    test,
-    until,
-} from "./rig.mjs";
+import { MARKUP, assert, clipboard, cluster, gone, look, open, press, project, see, test, until } from "./rig.mjs";
 
 const STATE = "rooms/checkout/state";
 const shop = await project("frame");
@@ -204,7 +190,7 @@ test("a revoked person is told so", async () => {
 test("many tabs share the sign-in and the theme, stay live, and sign out together", async () => {
     const tabs = [page];
     // Four tabs already have more streams than Chromium has HTTP connections to one host.
-    while (tabs.length < smallOrFull(4, 10)) {
+    while (tabs.length < 10) {
         tabs.push(await page.context().newPage());
         await tabs.at(-1).goto(shop.url(STATE));
         await see(tabs.at(-1), "total");

@@ -1,18 +1,7 @@
 // The screen State.
 
-import { MARKUP, assert, clipboard, gone, look, press, project, see, smallOrFull, test } from "./rig.mjs";
-import {
-    choose,
-    copiedCommand,
-    dialog,
-    downloaded,
-    field,
-    glance,
-    openRow,
-    panel,
-    runShownCode,
-    submit,
-} from "./steps.mjs";
+import { MARKUP, assert, clipboard, gone, look, press, project, see, test } from "./rig.mjs";
+import { choose, copiedCommand, dialog, downloaded, field, openRow, panel, runShownCode, submit } from "./steps.mjs";
 
 const ORDER = `{"customer":"Okafor & Sons","account":9007199254740993,"status":"paid"}`;
 const shop = await project("state");
@@ -29,7 +18,7 @@ const stored = async (key) => Buffer.from((await room.state.entry(key)).bytes).t
 const key = "orders/7731";
 
 test("entries appear live, and a token for some keys sees and edits only those", async () => {
-    await shop.loseLeaderInFullForm("checkout");
+    await shop.loseLeader("checkout");
     await runShownCode(page, ada, "state");
     await put("locks/report", "biller-2", { ttl: { seconds: 630n } });
     await put("config/tax-timeout", "5");
@@ -54,7 +43,7 @@ test("a conflict shows both values, and the history and the past show the old on
     await press(page, "Save");
     await see(dialog(page), "Bela wrote this entry first", "Stored now", `"refunded"`, `"invoiced"`);
     assert.equal(await stored(key), ORDER.replace("paid", "refunded"));
-    await glance(page, "state-conflict");
+    await look(page, "state-conflict");
     await submit(page, "Overwrite");
     assert.equal(await stored(key), ORDER.replace("paid", "invoiced"));
     const { headers, expireTime } = await room.state.entry(key);
@@ -111,7 +100,7 @@ test("markup stays text, and the copied command writes the same entry", async ()
 });
 
 test("a large state scrolls to its end with few rows in the page, and stays live", async () => {
-    const count = smallOrFull(3000, 100_000);
+    const count = 100_000;
     const big = await ada.room("big");
     const name = (n) => `users/${String(n).padStart(6, "0")}`;
     for (let from = 0; from < count; from += 100) {

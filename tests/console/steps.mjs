@@ -2,14 +2,11 @@
 
 import { readFile } from "node:fs/promises";
 
-import { FULL, clipboard, look, press, see } from "./rig.mjs";
+import { clipboard, look, press, see } from "./rig.mjs";
 
 export const dialog = (page) => page.getByRole("dialog").last();
 export const panel = (page) => page.getByRole("complementary", { name: "Details" });
 export const field = (scope, label) => scope.getByLabel(label, { exact: true });
-
-/** Like `look`, for the lesser views, which the small form leaves out. */
-export const glance = (page, name) => (FULL || process.env.CONSOLE_THEMES) && look(page, name);
 
 /** Reads run again when the person returns to the tab. This saves the wait for their timers. */
 export const returnToTab = (page) => page.evaluate(() => dispatchEvent(new Event("visibilitychange")));
@@ -48,7 +45,7 @@ export async function copiedCommand(page, scope = dialog(page)) {
 /** Runs the code that an empty screen shows. */
 export async function runShownCode(page, person, name) {
     const code = await page.locator(".empty pre").textContent();
-    await glance(page, `${name}-empty`);
+    await look(page, `${name}-empty`);
     await person.sh(code);
     await returnToTab(page);
 }

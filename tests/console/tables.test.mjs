@@ -1,7 +1,7 @@
 // The screen Tables, which also has the SQL databases.
 
 import { MARKUP, assert, look, press, project, see, test, until } from "./rig.mjs";
-import { copiedCommand, downloaded, field, glance, openRow, runShownCode, submit } from "./steps.mjs";
+import { copiedCommand, downloaded, field, openRow, runShownCode, submit } from "./steps.mjs";
 
 const shop = await project("tables");
 const [ada, bela] = await Promise.all([shop.person("Ada"), shop.person("Bela")]);
@@ -11,7 +11,7 @@ const grid = field(page, "Rows");
 const tab = (name) => page.getByRole("tab", { name }).click();
 
 test("the grid shows another person's rows live and exactly, and restores a version", async () => {
-    await shop.loseLeaderInFullForm("checkout");
+    await shop.loseLeader("checkout");
     await runShownCode(page, bela, "tables");
     await room.tables.insert("invoices", [{ id: 9007199254740993n, customer: MARKUP, paid: true }]);
     await openRow(page, "invoices");
@@ -43,7 +43,7 @@ test("a query cannot write, and its result is exported and copied as a command",
         String(await downloaded(page, () => press(page, "CSV"))),
         `"id","customer"\n9007199254740993,"${MARKUP}"\n`,
     );
-    await glance(page, "tables-sql");
+    await look(page, "tables-sql");
     assert.match(await ada.sh(await copiedCommand(page, page)), /9007199254740993/);
     await field(page, "SQL").fill("SELECT repeat('x', 700000) || column1 AS long FROM (VALUES (1), (2), (3))");
     await press(page, "Run query");
@@ -58,5 +58,5 @@ test("a database is created, written and browsed", async () => {
     await (await room.database("crm")).execute("INSERT INTO notes VALUES (?, ?)", [9007199254740993n, MARKUP]);
     await tab("Rows");
     await see(grid, "9007199254740993", MARKUP);
-    await glance(page, "tables-database");
+    await look(page, "tables-database");
 });

@@ -1,21 +1,6 @@
 // The screens of teams: an owner, a second person and a spectator, beside scripted agents.
 
-import {
-    FULL,
-    MARKUP,
-    assert,
-    clipboard,
-    cluster,
-    gone,
-    look,
-    open,
-    press,
-    project,
-    see,
-    smallOrFull,
-    test,
-    until,
-} from "./rig.mjs";
+import { MARKUP, assert, clipboard, cluster, gone, look, open, press, project, see, test, until } from "./rig.mjs";
 import { agentOf, playStorefront } from "./teams/agents.mjs";
 
 const site = await project("studio");
@@ -26,7 +11,6 @@ const dialog = page.getByRole("dialog");
 const group = (name, on = page) => on.getByRole("group", { name, exact: true });
 const card = (name) => page.getByRole("region", { name, exact: true });
 const field = (name, on = dialog) => on.getByLabel(name, { exact: true });
-const lookInFull = (name, on = page) => (FULL || process.env.CONSOLE_PICTURES ? look(on, name) : undefined);
 let agents, second, spectator;
 
 async function go(path) {
@@ -62,11 +46,11 @@ async function write(on, text) {
 
 test("the first steps tick themselves off", async () => {
     await see(page, "No teams yet", "1 of 4 done");
-    await lookInFull("teams-empty");
+    await look(page, "teams-empty");
     await fill("Create team", { Name: "storefront" });
     await submit();
     await see(page, "2 of 4 done", "No tasks yet", "No messages yet");
-    await lookInFull("team-empty");
+    await look(page, "team-empty");
     await fill("Add agent", { Name: "lead", Role: "Plans the work, and asks Ada for decisions" });
     await submit();
     await go("/agents");
@@ -74,7 +58,7 @@ test("the first steps tick themselves off", async () => {
     await see(page, "3 of 4 done");
     agents = await playStorefront(team, ada.token);
     await gone(page, "First steps");
-    await lookInFull("team-agents");
+    await look(page, "team-agents");
 });
 
 test("looking at a team marks no message as read", async () => {
@@ -96,11 +80,11 @@ test("looking at a team marks no message as read", async () => {
     await see(page, "Are totals in cents?");
     await press(group("backend"), "backend");
     await see(page, "Last report");
-    await lookInFull("team-agent");
+    await look(page, "team-agent");
     assert.deepEqual([(await team.agent("backend")).unread, (await team.inbox()).length], [1, 1]);
     await site.go(page, "teams");
     await see(page, "1 to you");
-    await lookInFull("teams");
+    await look(page, "teams");
 });
 
 test("a reply wakes the agent, under the person's name", async () => {
@@ -127,7 +111,7 @@ test("a second person and a spectator see changes live, and users' text as text"
     await write(second, `Hello ${MARKUP}`);
     for (const on of [second, spectator]) await see(on, `-'$(x)' ${MARKUP}`, `Hello ${MARKUP}`);
     assert.equal(await spectator.locator("textarea, [draggable], a").count(), 0);
-    await lookInFull("team-spectator", spectator);
+    await look(spectator, "team-spectator");
 });
 
 test("tasks move by dragging and by keyboard", async () => {
@@ -144,7 +128,7 @@ test("tasks move by dragging and by keyboard", async () => {
     await fill("Edit task", { Title: "Keep saved cards" });
     await submit();
     await see(card("Task #3"), "Keep saved cards", "tester");
-    await lookInFull("team-tasks");
+    await look(page, "team-tasks");
 });
 
 test("memory and scratchpad are edited, and a conflict shows both texts", async () => {
@@ -153,10 +137,10 @@ test("memory and scratchpad are edited, and a conflict shows both texts", async 
     await submit();
     assert.equal((await agents.backend("recall", { key: "style" })).value, MARKUP);
     await see(card("Memory"), MARKUP);
-    await lookInFull("team-memory");
+    await look(page, "team-memory");
     await go("/scratchpad?key=orders-api");
     await see(page, "9007199254740993", "backend");
-    await lookInFull("team-scratchpad");
+    await look(page, "team-scratchpad");
     await fill("Edit entry", { Text: "by Ada" });
     await agents.frontend("scratchpad_set", { key: "orders-api", value: "by frontend" });
     await see(dialog, "− by frontend", "+ by Ada");
@@ -167,7 +151,7 @@ test("memory and scratchpad are edited, and a conflict shows both texts", async 
 test("the replay shows the past, read-only, and plays", async () => {
     await go("/replay");
     await see(page, "wrote the scratchpad entry");
-    await lookInFull("team-replay");
+    await look(page, "team-replay");
     await go("/replay?kind=failed");
     await page.getByText("failed with task_taken").waitFor();
     await go("/replay?q=claimed+%231+Seed");
@@ -197,7 +181,7 @@ test("revoking closes a spectator's view, and ends a guest", async () => {
     const [invite] = /mc_inv_\w+/.exec(await runCommand());
     await ada.http("POST", "/mesh/v1/join", { invite, display_name: "Chen" });
     await see(page, "Chen", "used");
-    await lookInFull("team-people");
+    await look(page, "team-people");
     await fill("Revoke", {}, card("Spectator links"));
     await runCommand();
     await see(spectator, "This link has ended");
@@ -234,13 +218,13 @@ test("an administrator joins a team; nodes keep their places, and above 30 agent
     await add(13, 31);
     await see(group("Graph"), "agent-31");
     assert.deepEqual(await group("agent-7").boundingBox(), place);
-    await lookInFull("team-30");
+    await look(page, "team-30");
     await page.mouse.move(0, 0);
-    const last = smallOrFull(32, 201);
+    const last = 201;
     await add(32, last);
     await see(page, `${last - 1} offline`);
     await page.getByRole("table", { name: "Agents" }).evaluate((list) => list.scrollTo(0, list.scrollHeight));
     await see(page, `agent-${last}`);
     await until(async () => (await page.getByRole("row").count()) < 30);
-    await lookInFull("team-crowd");
+    await look(page, "team-crowd");
 });

@@ -4,18 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 
 import { MARKUP, after, assert, cluster, gone, look, press, project, see, test, until } from "./rig.mjs";
-import {
-    choose,
-    copiedCommand,
-    deleteRecord,
-    dialog,
-    field,
-    glance,
-    openRow,
-    panel,
-    returnToTab,
-    submit,
-} from "./steps.mjs";
+import { choose, copiedCommand, deleteRecord, dialog, field, openRow, panel, returnToTab, submit } from "./steps.mjs";
 
 const shop = await project("webhooks");
 const [ada, bela] = await Promise.all([shop.person("Ada"), shop.person("Bela", { scopes: ["rooms.read"] })]);
@@ -43,11 +32,11 @@ test("an outgoing webhook shows a failed attempt as text, and redelivers", async
     const url = `http://127.0.0.1:${server.address().port}/hook`;
     await choose(page, "More tabs", "Webhooks");
     await see(page, "No outgoing webhooks yet");
-    await glance(page, "webhooks-empty");
+    await look(page, "webhooks-empty");
     await press(page, "New webhook");
     for (const [label, value] of Object.entries({ Name: "audit", URL: url, Events: "file.*" }))
         await field(dialog(page), label).fill(value);
-    await glance(page, "webhooks-new");
+    await look(page, "webhooks-new");
     await press(dialog(page), "Create");
     assert.match(await takeSecret(), /^whsec_/);
 
@@ -87,7 +76,7 @@ test("an outgoing webhook shows a failed attempt as text, and redelivers", async
 test("an incoming webhook lists accepted and refused requests, and replays one", async () => {
     await page.getByRole("tab", { name: "Incoming" }).click();
     await see(page, "No incoming webhooks yet");
-    await glance(page, "webhooks-incoming-empty");
+    await look(page, "webhooks-incoming-empty");
     await press(page, "New webhook");
     await field(dialog(page), "Name").fill("pushes");
     await field(dialog(page), "Queue").fill("jobs");
@@ -128,5 +117,5 @@ test("a person without the scopes has none of these tabs, and a link to one says
         await shop.go(other, `rooms/checkout/${tab}`);
         await see(other, scope, "Your credential does not allow this");
     }
-    await glance(other, "logs-refused");
+    await look(other, "logs-refused");
 });

@@ -5,7 +5,7 @@ import os
 import engine
 from cluster import lasting, until
 
-ROUNDS = 6 if "CONCLAVE_FULL" in os.environ else 0
+ROUNDS = 6
 # The parts of `containers.folder` that belong to Conclave's processes, and to no container.
 OWN_FOLDERS = ("helpers/", "mounts/locks/", "mounts/toolbox/")
 
@@ -64,12 +64,9 @@ def killed_workers_leave_each_service_once_and_then_nothing(cluster):
     for name in ("own", "shared"):
         cluster.wait_for("kills", name, "STOPPED")
     cluster.cli("services delete - shared")
-    if ROUNDS:
-        # Files without a container are found by a check that runs once a minute.
-        wait_until_files_are_gone(cluster, (*OWN_FOLDERS, "copies/"))
-        # The copies for the next start go with their rooms.
-        for room in cluster.cli("rooms list"):
-            cluster.raw("DELETE", room["name"].removeprefix("rooms/"))
-        wait_until_files_are_gone(cluster, OWN_FOLDERS)
-    else:
-        print("full form only: services: repeated kills, after which no file is left")
+    # Files without a container are found by a check that runs once a minute.
+    wait_until_files_are_gone(cluster, (*OWN_FOLDERS, "copies/"))
+    # The copies for the next start go with their rooms.
+    for room in cluster.cli("rooms list"):
+        cluster.raw("DELETE", room["name"].removeprefix("rooms/"))
+    wait_until_files_are_gone(cluster, OWN_FOLDERS)

@@ -47,10 +47,7 @@ def main():
             cluster.open()
             results = list(threads.map(lambda scenario: passes(scenario, cluster), ALL))
             results.append(passes(killed_workers_leave_each_service_once_and_then_nothing, cluster))
-            if "CONCLAVE_FULL" in os.environ:
-                results.append(passes(vendor_worker_is_deployed_woken_and_stopped, cluster))
-            else:
-                print("full form only: services: the vendor's worker is deployed, woken and stopped")
+            results.append(passes(vendor_worker_is_deployed_woken_and_stopped, cluster))
             assert all(results) and "panicked" not in cluster.log()
         except Exception:
             print(cluster.log()[-4000:])

@@ -6,7 +6,6 @@ use conclave_tests::browser::Kit;
 use conclave_tests::cluster::binary;
 use conclave_tests::console;
 use conclave_tests::node::{report_skipped, test_name};
-use conclave_tests::scale::small_or_full;
 use conclave_tests::site::{Need, enclosed};
 
 #[test]
@@ -15,7 +14,7 @@ fn every_screen_and_rule_of_the_console_works_in_chromium() {
         return report_skipped(&test_name(), &missing);
     }
     // Each wait has its own limit. This one must hold on a machine at half its speed, beside another suite.
-    let within = Duration::from_secs(small_or_full(1_800, 3_500));
+    let within = Duration::from_secs(3_500);
     enclosed(&[Need::Isolation], within, || async { console::run("run.mjs", &[], &binary()?).await });
 }
 

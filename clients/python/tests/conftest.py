@@ -12,16 +12,6 @@ from conclave.blocking._loop import run
 TEST_SECONDS = 60
 
 
-def pytest_addoption(parser):
-    parser.addoption("--glob-step", type=int, default=1, help="run every n-th of fsspec's many cases for globs")
-
-
-def pytest_collection_modifyitems(config, items):
-    globs = [item for item in items if "glob_edge_cases" in item.name]
-    left_out = set(globs) - set(globs[:: config.getoption("--glob-step")])
-    items[:] = [item for item in items if item not in left_out]
-
-
 def pytest_pyfunc_call(pyfuncitem):
     """Runs asynchronous tests on the event loop of the blocking client, so that one client serves all tests."""
     test = pyfuncitem.obj

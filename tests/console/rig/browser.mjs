@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import { delimiter, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { FULL, WAIT_MS, after, temporaryFolder } from "./support.mjs";
+import { WAIT_MS, after, temporaryFolder } from "./support.mjs";
 
 const PACKAGES = process.env.CONCLAVE_BROWSER ?? fileURLToPath(new URL("../../browser", import.meta.url));
 const require = createRequire(resolve(PACKAGES, "package.json"));
@@ -114,10 +114,9 @@ export async function picture(page, name) {
     await page.screenshot({ path: join(PICTURES, `${name}.png`), caret: "initial", timeout: 3 * WAIT_MS });
 }
 
-/** Runs axe, checks that the screen fits its window, and takes a picture. The full form adds the other theme and a phone. */
+/** Runs axe, checks that the screen fits its window, and takes a picture: in both themes, and on a phone. */
 export async function look(page, name) {
     await inspect(page, name);
-    if (!FULL && !process.env.CONSOLE_THEMES) return;
     const size = page.viewportSize();
     const isDark = await page.evaluate(() => matchMedia("(prefers-color-scheme: dark)").matches);
     const [own, other] = isDark ? ["dark", "light"] : ["light", "dark"];

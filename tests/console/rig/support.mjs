@@ -5,27 +5,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 
-export const FULL = Boolean(process.env.CONCLAVE_FULL);
 /** Limit of each wait, far above its normal duration. */
 export const WAIT_MS = Number(process.env.CONSOLE_WAIT_MS ?? 60_000);
-export const smallOrFull = (small, full) => (FULL ? full : small);
-
-/** The file and the test that are running, as `run.mjs` reports them. */
-export const running = { name: "" };
-
-/** True if `part` is to run. Otherwise reports it, so that `cargo xtask test` counts it as left out. */
-export function inFullForm(part, of = running.name.replace(/: setup$/, "")) {
-    if (!FULL) console.log(`full form only: console: ${of}: ${part}`);
-    return FULL;
-}
 
 export const tests = [];
 export const cleanups = [];
 
 /** Registers a test. The tests of a file run in order, and may share pages. */
 export const test = (name, run) => void tests.push({ name, run });
-/** Registers a test that only the full form runs. */
-export const testInFull = (name, run) => void (inFullForm(name) && test(name, run));
 /** Registers work for the end of the file. */
 export const after = (run) => void cleanups.push(run);
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_tests::node::{report_skipped, test_name};
-use conclave_tests::scale::small_or_full;
 use conclave_tests::site::{Need, enclosed};
 use futures::future::try_join;
 
@@ -70,8 +69,7 @@ async fn run(python: String, lowest: Option<String>) -> Result<()> {
 }
 
 async fn run_pytest(stage: &Stage, folder: &Path, python: &str) -> Result<String> {
-    let globs = small_or_full("--glob-step=7", "--glob-step=1");
-    let arguments = ["-m", "pytest", "--quiet", "--tb=short", globs, "tests"];
+    let arguments = ["-m", "pytest", "--quiet", "--tb=short", "tests"];
     stage.run(folder, &command(python, &arguments)).await
 }
 

@@ -9,7 +9,6 @@ use conclave_proto::v1::{
     UpdateStateLimitsRequest,
 };
 use conclave_tests::cluster::free_address;
-use conclave_tests::scale::small_or_full;
 use conclave_workload::patience::eventually;
 use futures::FutureExt;
 use futures::future::try_join_all;
@@ -61,7 +60,7 @@ pub(super) async fn each_job_has_one_effect(stage: &Stage, sender: &Player, work
 
 /// Checks that each job has one effect while the room's leader, the gateway and two workers are killed.
 async fn jobs_survive_kills(stage: &Stage, player: &Player) -> Result<()> {
-    let jobs: u64 = small_or_full(1_000, 10_000);
+    let jobs: u64 = 10_000;
     let room = stage.room(player, "kills").await?;
     let mut cluster = stage.cluster.lock().await;
     let leader = cluster.leader_of(&room).await?;

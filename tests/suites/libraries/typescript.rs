@@ -5,7 +5,6 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use conclave_tests::cluster::CLUSTER_TOKEN;
 use conclave_tests::node::{report_skipped, test_name};
-use conclave_tests::scale::small_or_full;
 use conclave_tests::{browser, checkout};
 use futures::future::join;
 
@@ -62,8 +61,5 @@ async fn values_pass_between_the_languages(stage: &Stage, folder: &Path) -> Resu
     let python = format!("{}/venv/bin/python3", std::env::var(python::PACKAGES)?);
     let install = checkout::root().join("clients/python/tests/install.sh").display().to_string();
     stage.run(folder, &["sh", &install, &python, "."]).await?;
-    stage
-        .run(folder, &["env", "PYTHONPATH=site", &python, "tests/exchange.py", small_or_full("1000", "20000")])
-        .await
-        .map(drop)
+    stage.run(folder, &["env", "PYTHONPATH=site", &python, "tests/exchange.py", "20000"]).await.map(drop)
 }

@@ -63,12 +63,10 @@ async fn beside_engine() -> Result<()> {
         backend.run(spec(id, "a", "touch /tmp/a; chown 7 /tmp/a")).await?;
         assert_eq!(backend.wait(id).await?, code, "{id}");
     }
-    if std::env::var_os("CONCLAVE_FULL").is_some() {
-        // Docker has addresses for about 30 networks.
-        for project in (0..35).map(|number| format!("p{number}")) {
-            backend.run(spec(&project, &project, "true")).await?;
-            backend.remove(&project).await?;
-        }
+    // Docker has addresses for about 30 networks.
+    for project in (0..35).map(|number| format!("p{number}")) {
+        backend.run(spec(&project, &project, "true")).await?;
+        backend.remove(&project).await?;
     }
     assert_eq!(docker(DockerOptions { cluster: "other".into(), ..options }).list(&Labels::new()).await?, []);
     for project in ["a", "b"] {
