@@ -9,7 +9,6 @@ use anyhow::{Context, Result, ensure};
 use conclave_tests::checkout;
 use conclave_tests::cluster::binary;
 use conclave_tests::node::{report_skipped, test_name};
-use conclave_tests::scale::small_or_full;
 use conclave_tests::site::{Need, enclosed};
 use tokio::process::Command;
 
@@ -28,6 +27,7 @@ files!(
     billing,
     chart,
     cluster_token,
+    confinement,
     damaged_backups,
     edges,
     grants,
@@ -56,7 +56,7 @@ fn every_file_is_listed() -> Result<()> {
 /// Runs a file below `tests/python`.
 pub fn run_file(path: &str) {
     let file = folder().join(path);
-    let within = Duration::from_secs(small_or_full(300, 700));
+    let within = Duration::from_secs(700);
     match std::env::var("CONCLAVE_PYTHON_LIBRARY").context("pytest is not installed (cargo xtask test does)") {
         Ok(packages) => enclosed(&[Need::Isolation], within, || pytest(format!("{packages}/venv/bin/python3"), &file)),
         Err(lack) => report_skipped(&test_name(), &lack),

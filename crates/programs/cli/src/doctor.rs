@@ -1,19 +1,21 @@
-//! `conclave doctor`: checks this machine and the configuration that a host or gateway would start with.
+//! `conclave doctor`: checks this machine and the configuration that a node would start with.
 //!
 //! Each check has two parts: minimal code that takes a measurement, and a pure function that evaluates the measurement.
 //! Tests can therefore cover every failure by passing in a made-up measurement.
 //!
 //! The command changes nothing on the machine. The disk check writes to an unnamed temporary file, which disappears
-//! when the process exits. The check of the object store deletes the one object that it writes.
+//! when the process exits. The check of the object store deletes the one object that it writes,
+//! and the check of engines its temporary files.
 //! The check of containers leaves an empty image in the engine.
 //!
 //! Start reading at [`Finding`], then read the checks: [`machine`], [`disk`], [`folder`], [`port`],
-//! [`certificates`] and [`peers()`].
+//! [`certificates`], [`engine`] and [`peers()`].
 
 mod certificates;
 mod clusters;
 mod containers;
 mod disk;
+mod engine;
 mod finding;
 mod folder;
 mod machine;
@@ -31,7 +33,7 @@ use conclave_network::Network;
 use conclave_tls::NodeTls;
 
 use crate::config::{self, Address, ConfigError};
-use crate::flags::{GatewayFlags, HostFlags, Output};
+use crate::flags::{GatewayFlags, HostFlags, Output, TableServerFlags};
 use crate::origin;
 use crate::verbs::print;
 use finding::{Finding, Verdict};
@@ -52,6 +54,8 @@ pub enum DoctorRole {
     Host(Box<HostFlags>),
     /// Check the machine and configuration for `conclave gateway`; takes the same flags
     Gateway(Box<GatewayFlags>),
+    /// Check the machine and configuration for `conclave tables`; takes the same flags
+    Tables(Box<TableServerFlags>),
 }
 
 /// Runs `conclave doctor`. Fails if any check finds a problem; warnings do not fail the command.
@@ -60,6 +64,7 @@ pub async fn run(arguments: DoctorArgs) -> Result<()> {
     let findings = match &arguments.role {
         DoctorRole::Host(flags) => host(flags, &environment).await,
         DoctorRole::Gateway(flags) => gateway(flags, &environment).await,
+        DoctorRole::Tables(flags) => Box::pin(tables(flags, &environment)).await,
     };
     let findings = findings.unwrap_or_else(|error| misconfigured(&error));
     print::text(&finding::rendered(arguments.output, &findings)?)?;
@@ -121,6 +126,19 @@ async fn gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> Resu
     findings.extend(peers(&network, &hosts, token, Need::AtLeastOneHost).await);
     findings.extend(Box::pin(containers::check(&config)).await);
     findings.extend(Box::pin(stores::check(&config, token)).await);
+    Ok(findings)
+}
+
+async fn tables(flags: &TableServerFlags, environment: &[(String, String)]) -> Result<Vec<Finding>, ConfigError> {
+    let (config, engines) = config::load_table_server(flags, environment)?;
+    let tls = config.node_tls.as_ref().map(|tls| tls.load_for_gateway_or_operator()).transpose()?;
+    let network = tls.as_ref().map(NodeTls::network).unwrap_or_default();
+    let mut findings = vec![loaded(), machine::check_own_open_file_limit()];
+    findings.extend(engine::check(&engines));
+    findings.extend(tls.iter().flat_map(|tls| certificates::evaluate(&tls.status(), SystemTime::now())));
+    let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
+    let token = config.token.preferred();
+    findings.extend(peers(&network, &hosts, token, Need::AtLeastOneHost).await);
     Ok(findings)
 }
 

@@ -12,6 +12,7 @@ mod formats;
 mod memory;
 mod sql;
 
+mod confinement;
 mod error;
 mod names;
 mod process;
@@ -30,7 +31,7 @@ use store::{Database, Head, Spool, Store};
 const USAGE: &str = "conclave-tables runs the SQL of one room, and a table server starts it.\n\
                      Put it beside `conclave`, and run `conclave tables` or `conclave dev`.";
 
-#[expect(clippy::print_stdout, reason = "the version and the help are what these flags are for")]
+#[expect(clippy::print_stdout, reason = "the version, the help and the probe exist to be printed")]
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args_os().skip(1).map(|text| text.to_string_lossy().into_owned()).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -42,6 +43,13 @@ fn main() -> ExitCode {
                 return ExitCode::FAILURE;
             }
         }
+        ["probe", folder, foreign_file] => match confinement::probe::run(folder.as_ref(), foreign_file.as_ref()) {
+            Ok(successes) => println!("{successes}"),
+            Err(error) => {
+                eprintln!("conclave-tables: {error}");
+                return ExitCode::FAILURE;
+            }
+        },
         _ => {
             eprintln!("{USAGE}");
             return ExitCode::from(2);

@@ -1,4 +1,4 @@
-//! Confines the process, and exchanges messages with the table server.
+//! Exchanges messages with the table server.
 //!
 //! Standard input is a socket. Each message follows its size, as four big-endian bytes.
 
@@ -17,17 +17,12 @@ use conclave_proto::internal::v1::engine_output::Kind as Output;
 use conclave_proto::internal::v1::{EngineInput, EngineOutcome, EngineOutput, TableReply};
 use parking_lot::Mutex;
 use prost::Message;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::store::{Changes, Server};
-use crate::{Head, Methods, Result, Store};
+use crate::{Head, Methods, Result, Store, confinement};
 
 /// Stack of the thread that runs calls. Planning a query recurses.
 const STACK_BYTES: usize = 32 << 20;
-/// Maximum size of a local file. The largest holds a database's snapshot and log.
-const MAX_FILE_BYTES: u64 = 8 << 30;
-/// Lets the table server renew its lease while engines use all cores.
-const NICENESS: i32 = 5;
 /// Number of messages that are read ahead.
 const INPUTS_AHEAD: usize = 2;
 
@@ -37,34 +32,21 @@ struct Link {
     socket: Arc<File>,
 }
 
-/// Serves calls until the table server closes the socket, even in the middle of a call. Creates and removes `folder`.
+/// Serves calls until the table server closes the socket, even in the middle of a call. Creates and empties `folder`.
 #[expect(clippy::disallowed_methods, reason = "this is the binary")]
 pub fn run(folder: &Path, memory_bytes: &str, time_limit_ms: &str) -> io::Result<()> {
     let time_limit = Duration::from_millis(time_limit_ms.parse().map_err(io::Error::other)?);
-    confine(memory_bytes.parse().map_err(io::Error::other)?)?;
+    fs::create_dir_all(folder)?;
+    confinement::enter(folder, memory_bytes.parse().map_err(io::Error::other)?)?;
     let socket = Arc::new(File::from(io::stdin().as_fd().try_clone_to_owned()?));
     let (tx, rx) = sync_channel(INPUTS_AHEAD);
     let link = Link { inputs: Arc::new(Mutex::new(rx)), socket: socket.clone() };
-    fs::create_dir(folder)?;
     let files = folder.to_owned();
     std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || serve(link, files, time_limit))?;
     let mut socket = BufReader::new(socket);
     while receive(&mut socket).is_ok_and(|input| tx.send(input).is_ok()) {}
-    fs::remove_dir_all(folder)
-}
-
-fn confine(memory_bytes: u64) -> io::Result<()> {
-    for (resource, limit) in [(Resource::Data, memory_bytes), (Resource::Fsize, MAX_FILE_BYTES), (Resource::Core, 0)] {
-        let limit = Some(limit.min(getrlimit(resource).maximum.unwrap_or(u64::MAX)));
-        let result = setrlimit(resource, Rlimit { current: limit, maximum: limit });
-        // Other systems refuse or ignore a limit on memory.
-        if cfg!(target_os = "linux") {
-            result?;
-        }
-    }
-    // Both only express a preference: a machine that runs short should take from engines first.
-    let _ = rustix::process::nice(NICENESS);
-    let _ = fs::write("/proc/self/oom_score_adj", "1000");
+    // The table server may have been killed. The folder itself is an entry of that server's folder, and so out of reach.
+    fs::read_dir(folder)?.flatten().for_each(|file| drop(fs::remove_file(file.path())));
     Ok(())
 }
 
@@ -91,11 +73,11 @@ fn serve(link: Link, folder: PathBuf, time_limit: Duration) -> io::Result<()> {
                 link.finish(methods.run(&mut store, &call, now_ms))?;
             }
             Input::Snapshot(key) => link.finish(store.snapshot(&key))?,
-            Input::ParkSpools(folder) => {
-                link.finish(store.transact(&|store| store.park_spools(folder.as_ref()).map(|()| Vec::new())))?
+            Input::ParkSpools(prefix) => {
+                link.finish(store.transact(&|store| store.park_spools(&prefix).map(|()| Vec::new())))?
             }
-            Input::ResumeSpools(folder) => {
-                link.finish(store.transact(&|store| store.resume_spools(folder.as_ref()).map(|()| Vec::new())))?
+            Input::ResumeSpools(prefix) => {
+                link.finish(store.transact(&|store| store.resume_spools(&prefix).map(|()| Vec::new())))?
             }
             Input::Records(_) => return Err(unexpected()),
         }

@@ -31,7 +31,7 @@ In flags and variables, the items of a list are separated by commas.
 ";
 
 /// Commands whose flags are options of the servers.
-const SERVERS: [&str; 6] = ["host", "gateway", "worker", "tables", "doctor host", "doctor gateway"];
+const SERVERS: [&str; 7] = ["host", "gateway", "worker", "tables", "doctor host", "doctor gateway", "doctor tables"];
 
 fn row<const N: usize>(cells: [&str; N]) -> String {
     format!("| {} |\n", cells.map(|cell| cell.replace('|', "\\|").replace('\n', " ")).join(" | "))

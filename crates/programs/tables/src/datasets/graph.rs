@@ -11,7 +11,6 @@ use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::fmt::Display;
 use std::io::{self, Read, Write};
-use std::num::NonZero;
 use std::panic::resume_unwind;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -236,7 +235,7 @@ impl Graph {
     }
 
     fn add_in_parallel(&self, vectors: &[(u64, Vec<f32>)]) -> Result<()> {
-        let threads = thread::available_parallelism().map_or(1, NonZero::get).min(MAX_THREADS);
+        let threads = MAX_THREADS.min(*crate::confinement::CORES);
         thread::scope(|scope| -> Result<()> {
             let mut running = Vec::new();
             for share in vectors.chunks(vectors.len().div_ceil(threads).max(MIN_VECTORS_PER_THREAD)) {

@@ -1,11 +1,12 @@
 //! Starts a room's engine, exchanges messages with it, and kills it.
 //!
-//! An engine runs tenants' SQL, so it gets no environment, and each wait for it and each of its messages is bounded.
+//! An engine runs tenants' SQL, so it gets neither the environment nor the streams of the server, and each wait for it
+//! and each of its messages is bounded. It confines itself before it reads its first message.
 
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -14,9 +15,10 @@ use conclave_proto::internal::v1::engine_input::Kind as Input;
 use conclave_proto::internal::v1::engine_output::Kind as Output;
 use conclave_proto::internal::v1::{EngineInput, EngineOutput};
 use prost::Message;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
+use tracing::info;
 use uuid::Uuid;
 
 use super::{Failure, Options};
@@ -26,6 +28,8 @@ use crate::unavailable;
 const KILL_GRACE: Duration = Duration::from_secs(2);
 /// Maximum size of an engine's message: a response and the heads of its changes.
 const MAX_MESSAGE_BYTES: u64 = 5 << 20;
+/// Size of the part of an engine's standard error that is logged.
+const MAX_LOGGED_BYTES: u64 = 64 << 10;
 
 /// A running engine. Dropping it kills the process and removes its files.
 pub struct Engine {
@@ -39,9 +43,8 @@ pub struct Engine {
 impl Engine {
     pub fn start(options: &Options) -> io::Result<Engine> {
         let &Options { time_limit, memory_bytes, .. } = options;
-        let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
-        ours.set_nonblocking(true)?;
-        let socket = BufReader::new(UnixStream::from_std(ours)?);
+        let (socket, input) = socket_pair()?;
+        let (errors, error_output) = socket_pair()?;
         let folder = options.cache.join(Uuid::new_v4().simple().to_string());
         let process = Command::new(&options.program)
             .arg("engine")
@@ -51,10 +54,16 @@ impl Engine {
             .env("TMPDIR", &folder)
             // Ctrl-C must reach only the server, or a call would seem to have crashed its engine.
             .process_group(0)
-            .stdin(OwnedFd::from(theirs))
+            .stdin(input)
             .stdout(Stdio::null())
+            .stderr(error_output)
             .spawn()?;
+        tokio::spawn(log_errors(errors, process.id()));
         Ok(Engine { socket, process: Some(process), folder, time_limit, memory_bytes })
+    }
+
+    pub fn folder(&self) -> &Path {
+        &self.folder
     }
 
     pub fn pid(&self) -> Option<u32> {
@@ -104,6 +113,22 @@ impl Engine {
         );
         Failure::limit("memory", message)
     }
+}
+
+/// Returns the server's end and the engine's.
+fn socket_pair() -> io::Result<(BufReader<UnixStream>, OwnedFd)> {
+    let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
+    ours.set_nonblocking(true)?;
+    Ok((BufReader::new(UnixStream::from_std(ours)?), theirs.into()))
+}
+
+/// Logs an engine's standard error until the engine ends.
+async fn log_errors(mut errors: BufReader<UnixStream>, engine: u32) {
+    let mut lines = (&mut errors).take(MAX_LOGGED_BYTES).split(b'\n');
+    while let Ok(Some(line)) = lines.next_segment().await {
+        info!(engine, line = ?String::from_utf8_lossy(&line), "an engine has reported an error");
+    }
+    let _ = tokio::io::copy_buf(&mut errors, &mut tokio::io::sink()).await;
 }
 
 impl Drop for Engine {

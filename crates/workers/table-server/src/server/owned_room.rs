@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
 use super::receipts::Receipts;
-use super::{Engine, Failure, Tenure};
+use super::{Engine, Failure, Tenure, parking};
 use crate::storage::{HEADS, RECEIPT_TTL, RECEIPTS, Storage};
 use crate::unavailable;
 
@@ -115,11 +115,13 @@ impl OwnedRoom {
     }
 
     pub async fn park_spools(&mut self, folder: &Path) -> Result<(), Failure> {
-        self.run(Input::ParkSpools(folder.display().to_string())).await.map(drop)
+        self.run(Input::ParkSpools(parking::PREFIX.into())).await?;
+        parking::move_files(self.engine.folder(), folder)
     }
 
     pub async fn resume_spools(&mut self, folder: &Path) -> Result<(), Failure> {
-        self.run(Input::ResumeSpools(folder.display().to_string())).await.map(drop)
+        parking::move_files(folder, self.engine.folder())?;
+        self.run(Input::ResumeSpools(parking::PREFIX.into())).await.map(drop)
     }
 
     async fn execute(&mut self, call: &TableCall) -> Result<Execution, Failure> {
