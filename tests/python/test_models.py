@@ -99,6 +99,24 @@ def test_each_participant_has_its_budget_and_its_rows_and_refusals_cost_nothing(
     assert tenant.status(Tenant(tenant.platform).key, f"GET {tenant.path}/modelUsage") == 403
 
 
+def test_token_for_several_rooms_must_name_an_existing_one_under_a_room_budget(tenant, provider):
+    def statuses(credential, *rooms):
+        headers = [{"conclave_room": room} if room else {} for room in rooms]
+        return [tenant.status(credential, f"POST {CHAT}", PROMPT, **header) for header in headers]
+
+    token, elsewhere = (tenant.token("models", room=pattern) for pattern in ("la*", "shop*"))
+    tenant("POST rooms/lake")
+    tenant.limit("--room lab --model-tokens-per-day 1000")
+    assert statuses(token, "", "lax", "lab", "lab", "lake") == [403, 403, 200, 429, 200]
+    assert b"conclave-room" in tenant.fetch(token, f"POST {CHAT}", PROMPT)[1]
+    assert statuses(elsewhere, "", "shop") == [200, 200]
+    tenant.limit("--room '*' --model-tokens-per-month 9000")
+    assert statuses(elsewhere, "", "shop") == [403, 403]
+    narrow = tenant.platform.sh(f"conclave keys create --project {tenant.name} --scope models --room 'la*'")
+    assert statuses(narrow, "", "lake") == [403, 200]
+    assert statuses(tenant.key, "") == [200]
+
+
 def test_scope_bounds_every_named_model_and_an_id_stays_in_its_project(platform, tenant, provider):
     token = tenant.token("models=anthropic/small")
     for more in [{"tools": [{"model": "large"}]}, {"fallbacks": [{"model": "large"}]}, {"fallbacks": "default"}]:

@@ -88,6 +88,11 @@ pub trait Account: Send + Sync {
     /// Returns a budget for each subject of the account, also for those without limits.
     fn budgets(&self) -> Vec<Budget>;
 
+    /// Returns the names of the project's rooms that have a budget. `*` stands for every room.
+    fn rooms_with_budgets(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Records a refusal by a quota that the caller itself applies.
     fn refused(&self, operation: &str, error: &ApiError);
 

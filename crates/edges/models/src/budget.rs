@@ -36,8 +36,9 @@ impl Reservation {
         Reservation { counters: counters.collect(), held: None }
     }
 
-    /// Fails if a budget is used up. The reservation must be settled even then.
+    /// Fails if a budget is used up, or would be avoided. The reservation must be settled even then.
     pub async fn hold(&mut self, exchange: &Exchange, tokens: u64) -> Result<(), Failure> {
+        exchange.require_room_under_budget().await?;
         let room = ledger::room(&exchange.shared.edge, &exchange.caller.project);
         let limited = Vec::from_iter(self.counters.iter().filter(|(_, limit)| limit.is_some()));
         if limited.is_empty() {

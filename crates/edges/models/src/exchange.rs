@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use conclave_edge::{Account, Body, Caller, web};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::CredentialKind;
+use conclave_proto::v1::{CredentialKind, ErrorReason, GetRoomRequest};
 use futures::FutureExt;
 use http::request::Parts;
 use http::{Request, Response, StatusCode};
@@ -133,6 +133,25 @@ impl Exchange {
         match owners::find_foreign(&self.shared.edge, &self.caller.project, ids.clone()).boxed().await? {
             Some(id) => Err(self.deny(format!("the id {id:.128} is not from this project: send the content instead"))),
             None => Ok(ids),
+        }
+    }
+
+    /// Checks that a credential for several rooms names an existing one, if any of its rooms has a budget. An API key
+    /// with all rights is exempt, because it is the project's own.
+    pub async fn require_room_under_budget(&self) -> Result<(), Failure> {
+        let Exchange { shared, caller, room, account, .. } = self;
+        let chooses_room = caller.room.is_none() && caller.kind != CredentialKind::ApiKey;
+        if !chooses_room || !account.rooms_with_budgets().iter().any(|room| room == "*" || caller.covers(room)) {
+            return Ok(());
+        }
+        let refusal = || self.deny(format!("rooms have budgets: name an existing room in the header {ROOM_HEADER}"));
+        if room.is_empty() {
+            return Err(refusal());
+        }
+        let request = GetRoomRequest { name: format!("rooms/{room}"), ..Default::default() };
+        match Box::pin(shared.edge.own_actor(&caller.project).call(request)).await {
+            Err(error) if error.reason == Some(ErrorReason::RoomNotFound) => Err(refusal()),
+            found => found.map(drop).map_err(Failure::from),
         }
     }
 

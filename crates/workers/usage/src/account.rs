@@ -264,6 +264,14 @@ impl Account for UserAccount {
         self.subjects().iter().map(budget).collect()
     }
 
+    fn rooms_with_budgets(&self) -> Vec<String> {
+        let quotas = &self.project.state.lock().quotas;
+        let budgets = quotas.0.iter();
+        let budgets =
+            budgets.filter(|(_, quota)| quota.model_tokens_per_day.or(quota.model_tokens_per_month).is_some());
+        budgets.filter_map(|(subject, _)| Some(subject.strip_prefix("rooms/")?.to_owned())).collect()
+    }
+
     fn refused(&self, operation: &str, error: &ApiError) {
         self.refuse(operation, &self.room_resource(), error.clone());
     }
