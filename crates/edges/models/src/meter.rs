@@ -22,8 +22,9 @@ const LAST_EVENTS: [&str; 10] = [
 ];
 /// The data of the last event of a chat completion.
 pub const DONE: &str = "[DONE]";
-/// The tiers of service whose tokens have another price.
-const TIERS: [&str; 3] = ["priority", "flex", "fast"];
+/// The providers' names for the ordinary tier of service. The tokens of any other tier may have another price.
+const DEFAULT_TIERS: [&str; 3] = ["auto", "default", "standard"];
+const MAX_TIER_BYTES: usize = 32;
 
 pub struct Meter {
     /// The model that the client has asked for; empty if it has named none.
@@ -116,7 +117,7 @@ impl Meter {
             self.unreported_tokens = 0;
         }
         let tiers = [usage.text("speed"), usage.text("service_tier"), answer.text("service_tier")];
-        self.tier = tiers.into_iter().flatten().find(|tier| TIERS.contains(&tier.as_str())).or(self.tier.take());
+        self.tier = tiers.into_iter().flatten().find_map(|tier| special_tier(&tier)).or(self.tier.take());
         let mut steps = BTreeMap::<String, Counts>::new();
         for step in usage.objects("iterations") {
             let model = step.text("model").filter(|model| is_model_name(model) && !is_snapshot_of(model, &self.model));
@@ -141,6 +142,12 @@ impl Meter {
             self.reported.raise("audio_seconds", counts::seconds(answer, "duration"));
         }
     }
+}
+
+/// Returns the start of the names of a tier's units, or `None` for the ordinary tier.
+fn special_tier(reported: &str) -> Option<String> {
+    let name = reported.to_ascii_lowercase().replace(|sign: char| !sign.is_ascii_alphanumeric(), "_");
+    (!name.is_empty() && !DEFAULT_TIERS.contains(&name.as_str())).then(|| format!("{name:.MAX_TIER_BYTES$}"))
 }
 
 /// True if `model` is `alias` with a date.

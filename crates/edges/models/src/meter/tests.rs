@@ -71,3 +71,16 @@ fn amounts_with_their_own_price_are_kept() {
         assert_eq!(totals(path, &[answer])["own"].units[unit], amount, "{unit}");
     }
 }
+
+#[test]
+fn every_tier_but_the_default_ones_has_its_units() {
+    let units = |answer| Vec::from_iter(totals("responses", &[answer])["own"].units.clone().into_keys());
+    let of_tier = |tier: &str| units(json!({"service_tier": tier, "usage": {"input_tokens": 6}}));
+    for tier in ["ultrafast", "scale", "batch"] {
+        assert_eq!(of_tier(tier), [format!("{tier}_input_tokens")]);
+    }
+    assert!(["", "auto", "default", "standard"].iter().all(|tier| of_tier(tier).is_empty()));
+    assert_eq!(of_tier(&"A-".repeat(999)), [format!("{}_input_tokens", "a_".repeat(16))]);
+    let usage = json!({"input_tokens": 6, "speed": "standard", "service_tier": "priority"});
+    assert_eq!(units(json!({"usage": usage})), ["priority_input_tokens"]);
+}
