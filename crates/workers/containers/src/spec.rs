@@ -188,6 +188,8 @@ impl Start<'_> {
             ("MESHAGENT_TOKEN", &self.request.token),
             ("OPENAI_BASE_URL", &format!("{api}/openai/v1")),
             ("OPENAI_API_KEY", &self.request.token),
+            // The OpenAI Agents SDK would send its traces, with that key, to a fixed address at OpenAI.
+            ("OPENAI_AGENTS_DISABLE_TRACING", "1"),
             ("ANTHROPIC_BASE_URL", &format!("{api}/anthropic")),
             ("ANTHROPIC_API_KEY", &self.request.token),
             ("SMTP_HOSTNAME", &smtp_host),
