@@ -11,7 +11,7 @@ PERMISSION_DENIED = 1001
 
 
 def sends_mail(tenant, credential):
-    address = f"in@{tenant.name}.test"
+    address = f"in.{tenant.name}@rooms.test"
     with smtplib.SMTP(tenant.platform.smtp, local_hostname="sender.test") as smtp:
         try:
             smtp.login("user", credential)
@@ -34,7 +34,7 @@ def doors(tenant):
     tenant.deploy()
     tenant("PUT rooms/lab/files/a", b"content")
     tenant("POST rooms/lab/routes", {"domain": domain, "rules": [{"port": 80}]})
-    tenant("POST rooms/lab/mailboxes", {"address": f"in@{tenant.name}.test", "queue": "mail"})
+    tenant("POST rooms/lab/mailboxes", {"address": f"in.{tenant.name}@rooms.test", "queue": "mail"})
     tenant("POST /mesh/v1/meshworks", {"name": "league"})
     tenant("POST /parc/rooms", {"id": "lawn"})
 

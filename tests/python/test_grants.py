@@ -113,7 +113,7 @@ def test_token_for_one_room_does_not_read_the_spec_of_a_service_of_the_project(t
 
 
 def test_mailbox_needs_the_scope_for_its_queue(tenant):
-    token, address = tenant.token("manage=mailboxes", "queues.send=own"), f"in@{tenant.name}.test"
+    token, address = tenant.token("manage=mailboxes", "queues.send=own"), f"in.{tenant.name}@rooms.test"
     assert tenant.status(token, "POST rooms/lab/mailboxes", {"address": address, "queue": "payouts"}) == 403
     patch = (
         "PATCH " + tenant("POST rooms/lab/mailboxes", {"address": address, "queue": "own"}, token)["mailbox"]["name"]

@@ -45,7 +45,7 @@ def furnish(tenant):
     credentials["invite"] = tenant("POST rooms/lab/keys", {**room_key, "participant": "guest", "invite": {}})["key"]
     checks |= accepted(tenant, credentials)
 
-    address, domain = f"in@{tenant.name}.test", f"{tenant.name}.localhost"
+    address, domain = f"in.{tenant.name}@rooms.test", f"{tenant.name}.localhost"
     tenant("POST rooms/lab/schedules/a", {"settings": {"queue": "a", "cron": "@yearly"}})
     tenant("POST rooms/lab/webhooks/a", {"settings": {"url": tenant.platform.outside.url, "events": ["*"]}})
     hook = tenant("POST rooms/lab/incomingWebhooks/a", {"settings": {"queue": "a", "sender": "SENDER_BEARER"}})
@@ -103,6 +103,9 @@ def test_nothing_of_a_deleted_room_works_in_its_successor(tenant):
     assert tenant.status(reader, download) == 404
     tenant("POST rooms/lab")
     tenant(f"PUT {FILE}", b"of the next room")
+    assert tenant.status(admin, f"GET {FILE}") == tenant.status(admin, "GET rooms/lab/databases") == 401
+    assert not tenant.join(admin).is_open
+    admin = tenant.token("admin")
 
     until("the end of all", lambda: not working(checks) and not listed(tenant, admin))
     assert tenant.status(admin, "GET rooms/lab/webhooks/a/deliveries") == 404

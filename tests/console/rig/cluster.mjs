@@ -72,6 +72,7 @@ export class Cluster {
         this.address = `http://${gateway}`;
         this.env = {
             CONCLAVE_GATEWAY_HOSTS: addresses.join(),
+            CONCLAVE_GATEWAY_MAIL_DOMAINS: "example.test",
             CONCLAVE_GATEWAY_ROUTE_DOMAINS: "*.localhost",
             CONCLAVE_CLUSTER_TOKEN: "the token of this test",
             CONCLAVE_CLUSTER_DISK_RESERVE_MIB: "0",

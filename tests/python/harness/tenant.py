@@ -19,12 +19,11 @@ class Platform:
         self.outside = Outside()
         self.relay = Relay()
         self.smtp = free_address()
-        settings = {"OUTGOING_ALLOW": "127.0.0.1", "ROUTE_DOMAINS": "*.localhost"}
+        settings = {"OUTGOING_ALLOW": "127.0.0.1", "ROUTE_DOMAINS": "*.localhost", "MAIL_DOMAINS": "rooms.test"}
         for provider in ("OPENAI", "ANTHROPIC"):
             settings |= {f"{provider}_URL": self.outside.url, f"{provider}_KEY": "dummy"}
         cluster.sh.variables |= {f"CONCLAVE_GATEWAY_{name}": value for name, value in settings.items()}
         if has_relay:
-            cluster.sh.variables["CONCLAVE_GATEWAY_MAIL_DOMAINS"] = "rooms.test"
             cluster.sh.variables["CONCLAVE_GATEWAY_MAIL_RELAY"] = self.relay.url
         cluster.start()
         self.gateway = cluster.add_gateway(f"--smtp-listen {self.smtp}")

@@ -38,7 +38,11 @@ impl Fixture {
         let cluster = Cluster::start_with(
             hosts,
             2,
-            &[("CONCLAVE_GATEWAY_TOKEN_AUDIENCE", AUDIENCE), ("CONCLAVE_GATEWAY_ROUTE_DOMAINS", "*.routes.test")],
+            &[
+                ("CONCLAVE_GATEWAY_TOKEN_AUDIENCE", AUDIENCE),
+                ("CONCLAVE_GATEWAY_ROUTE_DOMAINS", "*.routes.test"),
+                ("CONCLAVE_GATEWAY_MAIL_DOMAINS", "rooms.test"),
+            ],
         )
         .await?;
         let managing_gateway = cluster.start_extra_gateway()?;

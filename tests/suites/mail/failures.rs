@@ -20,7 +20,8 @@ async fn accepted_mail_outlives_its_gateway_and_its_leader() -> Result<()> {
 
 async fn run() -> Result<()> {
     let smtp = free_address()?;
-    let mut cluster = Cluster::start_with(3, 1, &[("CONCLAVE_GATEWAY_SMTP_LISTEN", smtp.as_str())]).await?;
+    let settings = [("CONCLAVE_GATEWAY_SMTP_LISTEN", smtp.as_str()), ("CONCLAVE_GATEWAY_MAIL_DOMAINS", "rooms.test")];
+    let mut cluster = Cluster::start_with(3, 1, &settings).await?;
     let client = cluster.client_with_room("ada", "lab").await?.with_request_ids();
     let web = Web::new(&cluster.address(), &cluster.token("ada").await?);
     let (parent, address, queue) = ("rooms/lab".into(), ADDRESS.into(), "inbox".into());

@@ -50,6 +50,7 @@ async fn start() -> Result<(Fixture, Worker)> {
     let environment = [
         STABLE_LEADERS,
         ("CONCLAVE_GATEWAY_ROUTE_DOMAINS", "*.acceptance.test"),
+        ("CONCLAVE_GATEWAY_MAIL_DOMAINS", "acceptance.test"),
         ("CONCLAVE_GATEWAY_SMTP_LISTEN", SMTP),
         ("CONCLAVE_GATEWAY_OPENAI_URL", openai.as_str()),
         ("CONCLAVE_GATEWAY_OPENAI_KEY", "dummy"),

@@ -22,9 +22,10 @@ const CLUSTER_TOKEN: &str = "the-token-of-the-test-cluster";
 /// Longer than any test moves the clock.
 const OWNER_TOKEN_LIFETIME: Duration = DAY.saturating_mul(20 * 365);
 /// The only settings that differ from the binary's defaults. The last lets nodes reach a [`crate::WebServer`].
-const SETTINGS: [(&str, &str); 3] = [
+const SETTINGS: [(&str, &str); 4] = [
     ("CONCLAVE_CLUSTER_TOKEN", CLUSTER_TOKEN),
     ("CONCLAVE_GATEWAY_HOSTS", host::ADDRESS),
+    ("CONCLAVE_GATEWAY_MAIL_DOMAINS", "example.test"),
     ("CONCLAVE_GATEWAY_OUTGOING_ALLOW", "127.0.0.1"),
 ];
 

@@ -10,26 +10,40 @@ const MAX_ADDRESS_BYTES: usize = 254;
 /// Names that speak for a whole domain. Certificate authorities send their proofs of ownership to some of them.
 const RESERVED_NAMES: [&str; 6] = ["abuse", "admin", "administrator", "hostmaster", "postmaster", "webmaster"];
 
-/// The cluster's mail domains, each with the project that it is reserved for. An empty list allows every domain.
+/// The cluster's mail domains, each with the project that it is reserved for. An empty list allows no new mailbox.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Domains(Vec<(String, Option<ProjectId>)>);
+pub struct Domains {
+    listed: Vec<(String, Option<ProjectId>)>,
+    is_unrestricted: bool,
+}
 
 impl Domains {
+    /// Allows every domain to every project, which suits only a cluster for development.
+    pub fn unrestricted() -> Domains {
+        Domains { listed: Vec::new(), is_unrestricted: true }
+    }
+
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.listed.is_empty()
     }
 
     /// Returns the name under which the cluster appears to other mail servers.
     pub(crate) fn host_name(&self) -> &str {
-        self.0.first().map_or("localhost", |(domain, _)| domain.as_str())
+        self.listed.first().map_or("localhost", |(domain, _)| domain.as_str())
     }
 
     pub(crate) fn contain(&self, address: &str) -> bool {
         !self.owners(address).is_empty()
     }
 
+    /// True if the project may create a mailbox with this address.
     pub(crate) fn allow(&self, address: &str, project: &str) -> bool {
-        self.is_empty() || self.owners(address).iter().any(|owner| owner.is_none_or(|owner| owner == project))
+        self.is_unrestricted || self.owners(address).iter().any(|owner| owner.is_none_or(|owner| owner == project))
+    }
+
+    /// True if an existing mailbox works. Only a list that leaves out its domain ends it.
+    pub(crate) fn keep(&self, address: &str, project: &str) -> bool {
+        self.is_empty() || self.allow(address, project)
     }
 
     /// True if only the operator may take this address, because all projects share its domain.
@@ -40,7 +54,7 @@ impl Domains {
 
     fn owners(&self, address: &str) -> Vec<Option<&str>> {
         let wanted = address.rsplit('@').next().unwrap_or_default();
-        let entries = self.0.iter().filter(|(domain, _)| domain.eq_ignore_ascii_case(wanted));
+        let entries = self.listed.iter().filter(|(domain, _)| domain.eq_ignore_ascii_case(wanted));
         entries.map(|(_, project)| project.as_ref().map(|project| project.as_str())).collect()
     }
 }
@@ -57,7 +71,7 @@ impl FromStr for Domains {
             let project = project.map(str::parse::<ProjectId>).transpose().map_err(|_| rule())?;
             domains.push((domain.to_ascii_lowercase(), project));
         }
-        Ok(Domains(domains))
+        Ok(Domains { listed: domains, is_unrestricted: false })
     }
 }
 
@@ -128,6 +142,16 @@ mod tests {
         }
         assert!(is_valid("SRS0=a/b@a.test") && of_mailbox("SRS0=a/b@a.test").is_none());
         assert_eq!(of_mailbox("Help+EU@A.test").as_deref(), Some("help+eu@a.test"));
+    }
+
+    #[test]
+    fn empty_list_allows_no_new_mailbox_and_keeps_the_existing_ones() {
+        let verdicts =
+            |domains: Domains| [Domains::allow, Domains::keep].map(|rule| rule(&domains, "a@a.test", "shop"));
+        assert_eq!(verdicts(Domains::default()), [false, true]);
+        assert_eq!(verdicts("".parse().unwrap()), [false, true]);
+        assert_eq!(verdicts("b.test".parse().unwrap()), [false, false]);
+        assert_eq!(verdicts(Domains::unrestricted()), [true, true]);
     }
 
     #[test]

@@ -158,7 +158,7 @@ async fn find(edge: &Edge, options: &Options, address: &str) -> Result<Option<Ma
 pub async fn find_any(edge: &Edge, options: &Options, address: &str) -> Result<Option<Mailbox>, ClientError> {
     let Some(address) = address::of_mailbox(address) else { return Ok(None) };
     let Some(stored) = Directory::of(edge).get(&address).await? else { return Ok(None) };
-    let works = options.domains.allow(&address, &stored.value.project) && stored.value.find_room(edge).await?.is_some();
+    let works = options.domains.keep(&address, &stored.value.project) && stored.value.find_room(edge).await?.is_some();
 
     Ok(works.then_some(stored.value))
 }

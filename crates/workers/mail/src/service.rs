@@ -71,7 +71,7 @@ async fn create(
             return Err(invalid("address", "is a foreign mailbox's address with a tag: choose another"));
         }
     }
-    Directory::of(&ctx.edge).create(&mailbox, &|old| options.domains.allow(&old.address, &old.project)).await?;
+    Directory::of(&ctx.edge).create(&mailbox, &|old| options.domains.keep(&old.address, &old.project)).await?;
     Ok(v1::CreateMailboxResponse { mailbox: Some(mailbox.into_message()) })
 }
 

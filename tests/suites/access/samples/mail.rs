@@ -10,7 +10,7 @@ use crate::access::fixture::PROJECT_ID;
 
 pub(super) async fn samples(client: &Client, room: &str) -> Result<Vec<Sample>> {
     let create = |name: &str| {
-        let address = format!("{name}@{}.test", room.replace('/', "."));
+        let address = format!("{name}.{}@rooms.test", room.replace('/', "."));
         request!(CreateMailboxRequest { parent: room, address: address, queue: PROJECT_ID })
     };
     let mailbox = client.call(create("old")).await?.mailbox.context("no mailbox")?;

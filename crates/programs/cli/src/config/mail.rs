@@ -19,12 +19,17 @@ pub struct MailConfig {
 
 impl MailConfig {
     pub(super) fn from_layers(layers: &Layers) -> Result<MailConfig, ConfigError> {
+        MailConfig::load(layers, Domains::default())
+    }
+
+    fn load(layers: &Layers, default_domains: Domains) -> Result<MailConfig, ConfigError> {
         let (cert, key) = (&options::GATEWAY_SMTP_TLS_CERT, &options::GATEWAY_SMTP_TLS_KEY);
         let tls = match layers.optional(cert, parse::file)?.or(layers.optional(key, parse::file)?) {
             Some(_) => Some((layers.required(cert, parse::file)?, layers.required(key, parse::file)?)),
             None => None,
         };
-        let domains = layers.optional(&options::GATEWAY_MAIL_DOMAINS, str::parse::<Domains>)?.unwrap_or_default();
+        let domains =
+            layers.optional(&options::GATEWAY_MAIL_DOMAINS, str::parse::<Domains>)?.unwrap_or(default_domains);
         let connections = layers.required(&options::GATEWAY_MAIL_RELAY_CONNECTIONS, |text| {
             text.parse()
                 .ok()
@@ -48,7 +53,7 @@ impl MailConfig {
         environment.retain(|(name, _)| *name == options::GATEWAY_MAIL_RELAY.variable());
         let layers = Layers::gather(None, &environment, flags.given())?;
         layers.optional(&options::GATEWAY_SMTP_LISTEN, super::dev::loopback)?;
-        MailConfig::from_layers(&layers)
+        MailConfig::load(&layers, Domains::unrestricted())
     }
 
     /// Fails if other machines would send their tokens in plain text to a gateway that has no other certificate.
@@ -66,6 +71,13 @@ fn count(text: &str) -> Result<u32, Rule> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_dev_allows_all_domains_without_a_list() {
+        let gateway = MailConfig::from_layers(&Layers::gather(None, &[], Vec::new()).unwrap()).unwrap();
+        let dev = MailConfig::for_dev(&MailFlags::default(), Vec::new()).unwrap();
+        assert_eq!([&gateway.options.domains, &dev.options.domains], [&Domains::default(), &Domains::unrestricted()]);
+    }
 
     #[test]
     fn unsafe_and_incomplete_settings_name_the_remedy_and_never_the_password() {

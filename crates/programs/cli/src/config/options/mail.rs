@@ -44,7 +44,7 @@ pub static GATEWAY_MAIL_DOMAINS: Spec = Spec {
     flag: "mail-domains",
     value_name: "DOMAINS",
     kind: Kind::List,
-    meaning: "Domains of mailboxes, each as DOMAIN or DOMAIN=PROJECT. Without any, every domain is allowed.",
+    meaning: "Domains of mailboxes, each as DOMAIN or DOMAIN=PROJECT. Without any, only conclave dev allows new mailboxes.",
     default: None,
     example: "mail.example.com",
     since: "0.3.0",
