@@ -18,6 +18,8 @@ class Provider:
         self.needs_basic = False
         self.granted_scope = None
         self.resources = []
+        # The path of each document with metadata, and the path of the issuer that it names.
+        self.issuers = {"/.well-known/oauth-authorization-server/tenant": "/tenant"}
         # If set, makes the token endpoint's responses.
         self.fault = None
 
@@ -27,7 +29,7 @@ class Provider:
         app.router.add_post("/register", self.register)
         app.router.add_post("/guarded", self.challenge)
         app.router.add_get("/.well-known/oauth-protected-resource/mcp", self.resource)
-        app.router.add_get("/.well-known/oauth-authorization-server/tenant", self.metadata)
+        app.router.add_get("/{path:.*}", self.metadata)
         server = await exits.enter_async_context(test_utils.TestServer(app))
         self.url = f"http://127.0.0.1:{server.port}"
         self.endpoints = {"authorization_endpoint": f"{self.url}/authorize", "token_endpoint": f"{self.url}/token"}
@@ -75,8 +77,11 @@ class Provider:
     async def resource(self, _):
         return web.json_response({"authorization_servers": [f"{self.url}/tenant"], "scopes_supported": ["tools"]})
 
-    async def metadata(self, _):
-        return web.json_response({**self.endpoints, "registration_endpoint": f"{self.url}/register"})
+    async def metadata(self, request):
+        if request.path not in self.issuers:
+            return web.Response(status=404)
+        issuer = self.url + self.issuers[request.path]
+        return web.json_response({**self.endpoints, "issuer": issuer, "registration_endpoint": f"{self.url}/register"})
 
     async def register(self, request):
         assert (await request.json())["redirect_uris"] == [REDIRECT]

@@ -151,6 +151,21 @@ async def _(stage):
     equal((token, flow.shown.challenge), ("access-2", None), "a token without PKCE")
 
 
+@scenario("oauth", "only the metadata of the named issuer is used, or that of the host of a server that names none")
+async def _(stage):
+    flow = await Flow().start(stage)
+    provider = flow.provider
+    named, unnamed = (ConnectorRef(server_url=f"{provider.url}/{path}") for path in ("mcp", "old"))
+    provider.issuers = {"/.well-known/oauth-authorization-server": ""}
+    await stage.refused(flow.request(oauth=None, connector=named), "the metadata of the host")
+    equal(await flow.authorized(oauth=None, connector=unnamed), "access-1", "the token from the host")
+    provider.issuers["/.well-known/oauth-authorization-server/tenant"] = "/other"
+    error = await stage.refused(flow.request(oauth=None, connector=named), "the metadata of another issuer")
+    check("/other" in str(error), f"{error} names the issuer")
+    provider.issuers["/.well-known/openid-configuration/tenant"] = "/tenant"
+    equal(await flow.authorized(oauth=None, connector=named), "access-2", "the token from the issuer")
+
+
 @scenario("oauth", "an MCP server's challenge is followed, and its tokens name it as their resource")
 async def _(stage):
     flow = await Flow().start(stage)
@@ -171,6 +186,7 @@ async def _(stage):
 
     await flow.authorized(oauth=flow.config(scopes=["read", "write"]))
     equal([await offline("write"), await offline("read")], [None, "access-2"], "tokens by scope")
+    equal(await offline("write", "read"), "access-3", "the token of the same request")
     flow.provider.fault = lambda: web.json_response({"ok": False, "error": "ratelimited"})
     await stage.refused(offline(), "a provider that is busy", 1008)
     flow.provider.fault = lambda: web.json_response({"ok": False, "error": "invalid_refresh_token"})

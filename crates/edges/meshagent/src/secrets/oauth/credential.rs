@@ -3,7 +3,7 @@
 //! Providers revoke an authorization whose refresh token is used twice. A gateway therefore writes a lease into the
 //! secret before it refreshes, and other requests wait for its result.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use conclave_edge::{Edge, to_json};
@@ -27,6 +27,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub struct Credential {
     /// The settings of the authorization, so that a delegate cannot send the refresh token elsewhere.
     client: Client,
+    /// The scopes that the user was asked for. Those in `client` are the granted ones.
+    #[serde(default)]
+    requested_scopes: BTreeSet<String>,
     pub access_token: String,
     refresh_token: Option<String>,
     usable_until: Option<u64>,
@@ -48,6 +51,7 @@ impl Credential {
         Tokens { access_token, refresh_token, lifetime_seconds, scopes }: Tokens,
         now_seconds: u64,
     ) -> Credential {
+        let requested_scopes = client.scopes().iter().cloned().collect();
         if let Some(granted) = scopes {
             // Providers grant these scopes without repeating them, or under longer names.
             let is_implied =
@@ -67,7 +71,18 @@ impl Credential {
         let lifetime_seconds = lifetime_seconds.or(refresh_token.as_ref().map(|_| ASSUMED_SECONDS));
         let usable = lifetime_seconds.map(|lifetime| lifetime - EXPIRY_MARGIN_SECONDS.min(lifetime / 2));
         let usable_until = usable.map(|usable| now_seconds.saturating_add(usable));
-        Credential { client, access_token, refresh_token, usable_until, refreshing_until: None }
+        Credential { client, requested_scopes, access_token, refresh_token, usable_until, refreshing_until: None }
+    }
+
+    fn refreshed(self, tokens: Tokens, now_seconds: u64) -> Credential {
+        Credential { requested_scopes: self.requested_scopes, ..Credential::new(self.client, tokens, now_seconds) }
+    }
+
+    /// True if all scopes were granted, or if the token is the answer to the same request. A provider may leave out a
+    /// scope that another includes, as GitHub does.
+    fn serves(&self, scopes: &[String]) -> bool {
+        let wanted = BTreeSet::from_iter(scopes);
+        wanted.is_subset(&self.client.scopes().iter().collect()) || wanted.into_iter().eq(&self.requested_scopes)
     }
 }
 
@@ -98,9 +113,7 @@ impl Lookup<'_> {
         let Some(secret) = self.store.get(&self.id).await? else { return Ok(None) };
         let Ok(credential) = serde_json::from_slice::<Credential>(&secret.value) else { return Ok(None) };
         let has_provider = self.provided_by.is_none() || self.provided_by == secret.label.provided_by.as_deref();
-        let granted: HashSet<_> = credential.client.scopes().iter().collect();
-        let has_scopes = self.scopes.iter().all(|scope| granted.contains(scope));
-        Ok((has_provider && has_scopes).then_some((secret, credential)))
+        Ok((has_provider && credential.serves(self.scopes)).then_some((secret, credential)))
     }
 
     /// Refreshes the token, and ends the lease. Forgets a refresh token that the provider has revoked.
@@ -111,7 +124,7 @@ impl Lookup<'_> {
         let result = match credential.client.redeem(edge.outgoing(), &grant).await {
             Ok(Some(mut tokens)) => {
                 tokens.refresh_token.get_or_insert(refresh_token);
-                credential = Credential::new(credential.client, tokens, edge.now_seconds());
+                credential = credential.refreshed(tokens, edge.now_seconds());
                 Ok(Some(credential.access_token.clone()))
             }
             Ok(None) => {
@@ -133,6 +146,32 @@ impl Lookup<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn scopes(text: &str) -> Vec<String> {
+        text.split_whitespace().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn same_request_finds_its_token_although_the_provider_has_dropped_a_scope() {
+        let tokens = || Tokens {
+            access_token: "a".into(),
+            refresh_token: None,
+            lifetime_seconds: None,
+            scopes: Some(scopes("user")),
+        };
+        let client = Client { scopes: Some(scopes("user user:email")), ..Default::default() };
+        let stored = to_json(&Credential::new(client, tokens(), 0).refreshed(tokens(), 1));
+        let credential: Credential = serde_json::from_slice(&stored).unwrap();
+        let requests = ["user:email user", "user", "", "user:email", "user user:email repo"];
+        assert_eq!(requests.map(|request| credential.serves(&scopes(request))), [true, true, true, false, false]);
+    }
+
+    #[test]
+    fn credential_without_requested_scopes_serves_its_granted_ones() {
+        let stored = r#"{"client": {"scopes": ["user"]}, "access_token": "a", "refresh_token": null}"#;
+        let credential: Credential = serde_json::from_str(stored).unwrap();
+        assert!(credential.serves(&scopes("user")) && !credential.serves(&scopes("repo")));
+    }
 
     #[test]
     fn token_without_a_lifetime_expires_only_if_it_can_be_refreshed() {

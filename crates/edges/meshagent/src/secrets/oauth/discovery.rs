@@ -7,27 +7,26 @@ use http::header::{ACCEPT, CONTENT_TYPE, WWW_AUTHENTICATE};
 use serde_json::{Value, json};
 
 use super::client::{Client, fetch, refusal, text, web_address};
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Result, quoted};
 
 const FIELD: &str = "connector.server_url";
 
 /// Fills in the settings that `client` lacks.
 pub async fn complete(outgoing: &Outgoing, client: &mut Client, server: &str, redirect_uri: &str) -> Result<()> {
     let challenge = challenge_of(outgoing, server).await.unwrap_or_default();
-    let places =
-        parameter(&challenge, "resource_metadata").into_iter().chain(well_known(server, "oauth-protected-resource")?);
+    let places = parameter(&challenge, "resource_metadata").into_iter().chain(resource_places(server)?);
     let resource = first_document(outgoing, places.collect()).await?.unwrap_or_default();
     // A server must not obtain a token for another server by naming that one.
     let is_own = |named: &String| format!("{server}/").starts_with(&format!("{}/", named.trim_end_matches('/')));
     client.resource = text(&resource, "resource").filter(is_own).or(client.resource.take());
     let asked = parameter(&challenge, "scope").map(|scopes| scopes.split(' ').map(str::to_owned).collect());
     client.scopes = client.scopes.take().or(asked);
-    let issuer = resource["authorization_servers"][0].as_str().unwrap_or(server);
-    let mut places = well_known(issuer, "oauth-authorization-server")?;
-    places.push(format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/')));
-    let metadata = first_document(outgoing, places).await?.ok_or_else(|| {
-        Error::new(Code::NotFound, format!("{FIELD} publishes no OAuth metadata: pass the settings as oauth"))
-    })?;
+    let issuers = match resource["authorization_servers"][0].as_str() {
+        Some(issuer) => vec![issuer.to_owned()],
+        // In MCP's rules of March 2025, a server names no issuer, and its host is one.
+        None => vec![server.to_owned(), origin_and_path(server)?.0],
+    };
+    let metadata = metadata_of(outgoing, &issuers).await?;
     client.authorization_endpoint = client.authorization_endpoint.take().or(text(&metadata, "authorization_endpoint"));
     client.token_endpoint = client.token_endpoint.take().or(text(&metadata, "token_endpoint"));
     client.scopes = client.scopes.take().or_else(|| serde_json::from_value(resource["scopes_supported"].clone()).ok());
@@ -72,14 +71,49 @@ async fn register(outgoing: &Outgoing, client: &mut Client, endpoint: &str, redi
     Ok(())
 }
 
-/// Returns the addresses of a document: the one for the URL's path, and then the one for its host.
-fn well_known(url: &str, document: &str) -> Result<Vec<String>> {
-    let url = web_address(FIELD, url)?;
-    let authority = url.authority().map(|authority| authority.as_str()).unwrap_or_default();
-    let of_host = format!("{}://{authority}/.well-known/{document}", url.scheme_str().unwrap_or_default());
-    let mut places = vec![format!("{of_host}{}", url.path().trim_end_matches('/')), of_host];
+/// Returns the first metadata that names the issuer at whose address it lies.
+async fn metadata_of(outgoing: &Outgoing, issuers: &[String]) -> Result<Value> {
+    let mut problem = "publishes no OAuth metadata".to_owned();
+    for issuer in issuers {
+        for place in metadata_places(issuer)? {
+            let Some(metadata) = first_document(outgoing, vec![place]).await? else { continue };
+            let named = metadata["issuer"].as_str().unwrap_or_default();
+            if named.trim_end_matches('/') == issuer.trim_end_matches('/') {
+                return Ok(metadata);
+            }
+            problem = format!("has OAuth metadata with the issuer {} instead of {}", quoted(named), quoted(issuer));
+        }
+    }
+    Err(Error::new(Code::NotFound, format!("{FIELD} {problem}: pass the settings as oauth")))
+}
+
+/// Returns the addresses of an issuer's metadata, in MCP's order. Those of its host belong to another issuer.
+fn metadata_places(issuer: &str) -> Result<Vec<String>> {
+    let (origin, path) = origin_and_path(issuer)?;
+    let mut places = vec![
+        format!("{origin}/.well-known/oauth-authorization-server{path}"),
+        format!("{origin}/.well-known/openid-configuration{path}"),
+        format!("{origin}{path}/.well-known/openid-configuration"),
+    ];
     places.dedup();
     Ok(places)
+}
+
+/// Returns the addresses of a server's own metadata: the one for its path, and then the one for its host.
+fn resource_places(server: &str) -> Result<Vec<String>> {
+    let (origin, path) = origin_and_path(server)?;
+    let of_host = format!("{origin}/.well-known/oauth-protected-resource");
+    let mut places = vec![format!("{of_host}{path}"), of_host];
+    places.dedup();
+    Ok(places)
+}
+
+/// Splits a URL. The path has no final slash.
+fn origin_and_path(url: &str) -> Result<(String, String)> {
+    let url = web_address(FIELD, url)?;
+    let authority = url.authority().map(|authority| authority.as_str()).unwrap_or_default();
+    let origin = format!("{}://{authority}", url.scheme_str().unwrap_or_default());
+    Ok((origin, url.path().trim_end_matches('/').to_owned()))
 }
 
 async fn first_document(outgoing: &Outgoing, places: Vec<String>) -> Result<Option<Value>> {
@@ -90,4 +124,19 @@ async fn first_document(outgoing: &Outgoing, places: Vec<String>) -> Result<Opti
         }
     }
     Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn metadata_of_an_issuer_with_a_path_is_not_sought_at_its_host() {
+        let paths = |issuer| metadata_places(issuer).unwrap().join(" ").replace("https://a.test/", "");
+        assert_eq!(
+            paths("https://a.test/t/"),
+            ".well-known/oauth-authorization-server/t .well-known/openid-configuration/t t/.well-known/openid-configuration"
+        );
+        assert_eq!(paths("https://a.test"), ".well-known/oauth-authorization-server .well-known/openid-configuration");
+    }
 }
