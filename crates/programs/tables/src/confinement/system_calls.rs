@@ -77,6 +77,7 @@ const OF_PROCESSOR: &[c_long] = &[
     libc::SYS_readlink,
     libc::SYS_unlink,
     libc::SYS_rename,
+    libc::SYS_renameat,
     libc::SYS_time,
 ];
 /// The last is `renameat`, which the crate `libc` does not name here.
