@@ -21,7 +21,7 @@ fn sdk_and_grpc_clients_call_each_others_tools() {
 fn secrets_are_kept_requested_and_authorized_with_oauth() {
     with_sdks(1, async |fixture| {
         let output = Sdk::OldestPython.run(fixture, "meshagent/room_secrets.py", &["--timeout", "60"]).await?;
-        assert!(output.contains("10 passed, 0 failed"), "{output}");
+        assert!(output.contains("11 passed, 0 failed"), "{output}");
         Ok(())
     });
 }
