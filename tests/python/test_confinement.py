@@ -76,6 +76,20 @@ def test_engine_inherits_nothing_and_all_its_threads_are_filtered(cluster):
     assert select(cluster, "datetime(0, 'unixepoch', 'localtime')") == local
 
 
+def test_engine_builds_a_vector_index_on_threads_and_the_next_one_loads_it(cluster):
+    serve(cluster, "env CONCLAVE_TABLES_MAX_ROOMS=1")
+    rows = (json.dumps({"id": number, "place": [number, number % 7]}) for number in range(2_100))
+    (cluster.sh.folder / "rows.jsonl").write_text("\n".join(rows))
+    cluster.sh("""
+        conclave room table create lab t id=int 'place=vector(2)'
+        conclave room table import lab t rows.jsonl
+        conclave room table index lab t place --kind vector
+        conclave room table optimize lab t
+        conclave rooms create other; conclave room sql create other d
+    """)
+    assert cluster.sh.json("conclave room table search lab t --vector '[700, 0]' --limit 1")[0]["id"] == 700
+
+
 def test_engine_runs_on_a_kernel_without_the_means_and_doctor_names_each(cluster):
     def findings(prefix=""):
         # The verdicts of the other checks depend on the machine.
