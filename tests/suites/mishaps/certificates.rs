@@ -19,7 +19,7 @@ async fn token_file_with_a_byte_order_mark_works_for_a_cluster_founded_without_t
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cluster_founded_with_a_byte_order_mark_in_its_token_works_with_a_next_token() -> Result<()> {
+async fn cluster_founded_with_a_byte_order_mark_in_its_token_works_after_a_change_of_the_token() -> Result<()> {
     within(check_every_role_works(&format!("\u{feff}{CLUSTER_TOKEN}"), Some("the next token of the tests"))).await
 }
 
@@ -50,6 +50,9 @@ async fn check_every_role_works(founding_token: &str, next_token: Option<&str>) 
         ensure!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(String::from_utf8(output.stdout)?)
     };
+    if next_token.is_some() {
+        eventually("the switch", || async { run(&["cluster-token", "switch"]) }).await?;
+    }
     // The participant's token keeps the line end with which it is printed.
     let token = eventually("a token", || async { run(&["token", "create", "--name", "ada"]) }).await?;
     eventually("the list of rooms", || async { run(&["rooms", "list", "--token", &token]) }).await?;

@@ -3,7 +3,7 @@
 //! Invisible characters around a token, such as a byte order mark or a line end, are not part of it. But versions up to
 //! 0.2.0 kept them, and a cluster's keys and secrets derive from the exact bytes with which it was founded. A token with
 //! such characters therefore has two forms. A data folder or a backup opens with the form that it was created with.
-//! Everything else uses the trimmed form.
+//! `conclave cluster-token switch` accepts both, and everything else uses the trimmed form.
 
 use std::path::Path;
 use std::str::FromStr;
@@ -57,7 +57,7 @@ impl GivenToken {
         if found.as_ref() == Some(literal) {
             eprintln!(
                 "notice: the data folder was created with the invisible characters around the cluster token, which \
-                 other nodes and commands drop; give all of them --next-token-file, and change the token"
+                 other nodes and commands drop; gateways work once you have changed the token, as docs/tls.md describes"
             );
         }
         found.map_or(self, |preferred| GivenToken { preferred, literal: None })

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_cluster::access::is_revoked_or_expired;
-use conclave_cluster::{ClusterTable, MetaCommand, TableRevision};
+use conclave_cluster::{ClusterTable, ClusterToken, MetaCommand, TableRevision};
 use conclave_proto::time::timestamp;
 use conclave_types::{Clock, Timestamp};
 use serde_json::json;
@@ -28,7 +28,10 @@ pub async fn run(command: ClusterTokenCommand) -> Result<()> {
     let now = SystemClock::new().wall();
     let revision = match command {
         Status(_) => before.revision,
-        Switch(_) => Box::pin(switch(&client, &before, now)).await?,
+        Switch(_) => {
+            let token = Box::pin(form_in_force(&client, &before, arguments.operator.token()?.forms())).await?;
+            Box::pin(switch(&client, &before, token, now)).await?
+        }
         RevokeOld { yes, .. } => {
             let first_valid = before.token_history.generation();
             ensure!(
@@ -47,8 +50,32 @@ pub async fn run(command: ClusterTokenCommand) -> Result<()> {
     print_status(arguments.output, &after.unwrap_or(before), now)
 }
 
-async fn switch(client: &OperatorClient, table: &ClusterTable, now: Timestamp) -> Result<TableRevision> {
-    let token = client.meta_client().cluster_token().clone();
+/// Returns the form of the token, with or without invisible characters, that the cluster was founded with. The change
+/// stores the key of that form, and stored secrets open with no other.
+async fn form_in_force(
+    client: &OperatorClient,
+    table: &ClusterTable,
+    forms: Vec<ClusterToken>,
+) -> Result<ClusterToken> {
+    if let [only] = forms.as_slice() {
+        return Ok(only.clone());
+    }
+    let host = &table.nodes_not_removed().next().context("the cluster has no host")?.address;
+    for form in forms {
+        // Together with the next token, a host accepts either form.
+        if client.meta_client().with_token(form.clone().with_next(None)).host_status(host).await.is_ok() {
+            return Ok(form);
+        }
+    }
+    anyhow::bail!("nothing was changed: {host} does not answer, or does not accept the present cluster token")
+}
+
+async fn switch(
+    client: &OperatorClient,
+    table: &ClusterTable,
+    token: ClusterToken,
+    now: Timestamp,
+) -> Result<TableRevision> {
     let missing = "give the new token with --next-token-file; it must differ from the cluster token";
     let (next, change) = token.next_token().zip(token.change(table, now)).context(missing)?;
     let with_next = client.meta_client().with_token(next);
