@@ -164,7 +164,8 @@ fn help_shows_one_spelling_of_every_command_and_common_flag() {
 #[test]
 fn flag_that_names_a_room_or_a_participant_refuses_an_empty_value() {
     for (path, command) in walk() {
-        for name in command.get_arguments().filter_map(|flag| flag.get_long()) {
+        let with_value = command.get_arguments().filter(|flag| flag.get_action().takes_values());
+        for name in with_value.filter_map(|flag| flag.get_long()) {
             if ["room", "rooms", "participant", "as", "provider"].contains(&name) {
                 let kind = refusal(&format!("{path} --{name}=")).kind();
                 assert!(
