@@ -100,7 +100,8 @@ def test_nothing_of_a_deleted_room_works_in_its_successor(tenant):
     download = f"GET /meshagent/files/{tenant.name}/rooms/lab/plan.txt"
     assert (tenant.status(reader, download), listed(tenant, admin)) == (200, LISTS)
     tenant("DELETE rooms/lab")
-    assert tenant.status(reader, download) == 404
+    assert tenant.status(reader, download) == 401
+    assert tenant.status(tenant.meshagent_token(storage={}), download) == 404
     tenant("POST rooms/lab")
     tenant(f"PUT {FILE}", b"of the next room")
     assert tenant.status(admin, f"GET {FILE}") == tenant.status(admin, "GET rooms/lab/databases") == 401

@@ -52,6 +52,18 @@ def test_room_gets_its_addresses_back_paused_and_its_files_beyond_their_limit(pl
     until("the webhook", lambda: "after" in str(platform.outside.bodies.get("/audit")))
 
 
+def test_restored_room_accepts_its_own_tokens_and_not_those_of_the_rooms_around_it(tenant, sh):
+    tokens = [tenant.token("admin")]
+    for between in ("true", "conclave backup create"):
+        sh(f"{between}; conclave rooms delete lab; conclave rooms create lab")
+        tokens.append(tenant.token("admin"))
+    assert [tenant.status(token, "GET rooms/lab") for token in tokens] == [401, 401, 200]
+    sh(f"conclave rooms delete lab; conclave backup restore-room --project {tenant.name} --room lab --to lab")
+    tokens.append(tenant.token("admin"))
+    for path in ("rooms/lab", "rooms/lab/schedules"):
+        assert [tenant.status(token, f"GET {path}") for token in tokens] == [401, 200, 401, 200]
+
+
 def test_room_gets_its_streams_back_and_its_job_goes_on_in_the_pool(tenant, sh):
     tenant("POST rooms/lab/queues/prompts/items", {"items": [{"keepResult": "3600s"}]})
     tenant("POST rooms/lab/queues/prompts:receive", {})

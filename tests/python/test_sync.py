@@ -165,7 +165,8 @@ class Story:
         self.cluster, self.random = cluster, random.Random(seed)
         self.contents = (b"%04d" % number for number in itertools.count())
         self.given_up = set()
-        self.token = cluster.sh("conclave token create --name laptop --room lab --scope files")
+        # A token for only this room would end with its deletion.
+        self.token = cluster.sh("conclave token create --name laptop --room 'lab*' --scope files")
 
     def change(self, side):
         before = self.cluster.files("lab") if side == "room" else files(side)

@@ -191,6 +191,8 @@ async fn claims(site: &Site) -> Result<Vec<u8>> {
         rooms: AccessibleRooms::All,
         rights: Rights::admin(),
         expires: now.plus_ms(3_600_000),
+        makers: Vec::new(),
+        issued_for: None,
     };
     let secret = conclave_tests::cluster::claims_key(&table)?;
     Ok(sign_claims(&secret, &claims, now))

@@ -151,7 +151,8 @@ async fn revoked_participant_is_refused_until_restored(fixture: &mut Fixture) ->
     let token = fixture.staff_token("RS256", "eve").await?;
     let stream = open_stream(fixture, &token).await?;
     let (parent, participant) = (PROJECT.to_owned(), "sso:eve".to_owned());
-    let request = RevokeParticipantRequest { parent: parent.clone(), participant: participant.clone() };
+    let request =
+        RevokeParticipantRequest { parent: parent.clone(), participant: participant.clone(), keep_made: false };
     fixture.operator.revoke_participant(request).await?;
     expect_revocation(stream).await?;
     let next = fixture.staff_token("RS256", "eve").await?;

@@ -336,6 +336,7 @@ async fn projects(fixture: &Fixture) -> Result<Vec<Sample>> {
         sample(request!(RevokeInRoomRequest { parent: PROJECT, room: "unused" })),
         sample(request!(RestoreInRoomRequest { parent: PROJECT, room: "unused" })),
         sample(request!(ListRevocationsRequest { parent: PROJECT })),
+        sample(request!(ListMadeRequest { parent: PROJECT, maker: "participants/guest" })),
         sample(request!(PutIdentityProviderRequest { name: provider, identity_provider: fixture.provider()? })),
         sample(request!(DeleteIdentityProviderRequest { name: provider })),
         sample(request!(ListIdentityProvidersRequest { parent: PROJECT })),

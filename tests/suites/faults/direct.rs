@@ -31,6 +31,8 @@ impl Direct {
             rooms: AccessibleRooms::All,
             rights: Rights::admin(),
             expires: Timestamp(now()?.0 + LIFETIME_MS),
+            makers: Vec::new(),
+            issued_for: None,
         };
         let secret = conclave_tests::cluster::claims_key(&table)?;
         Ok(Direct { raw: RawClient::connect(cluster.host_address(host)).await?, secret, claims })

@@ -9,7 +9,11 @@ use crate::mesh::fixture::{Fixture, expect_messages, send};
 use crate::mesh::keys::operator;
 
 pub async fn hosts_record_the_caller_and_revoking_the_name_of_the_edge_stops_nothing(fixture: &Fixture) -> Result<()> {
-    let revoke = RevokeParticipantRequest { parent: "projects/default".into(), participant: "conclave-mesh".into() };
+    let revoke = RevokeParticipantRequest {
+        parent: "projects/default".into(),
+        participant: "conclave-mesh".into(),
+        keep_made: false,
+    };
     operator(fixture).await?.revoke_participant(revoke).await?;
     let [alice, bob] = fixture.team("writers", ["alice", "bob"]).await?;
     send(&alice, "bob", "hello").await?;

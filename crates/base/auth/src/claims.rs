@@ -12,6 +12,8 @@ use conclave_types::{DocumentPath, EntryKey, KeyPrefix, ParticipantName, Project
 pub use queues::{QueueRights, Queues};
 pub use rooms::AccessibleRooms;
 
+use crate::IssuedFor;
+
 /// The expiry time of a credential that does not expire.
 pub const NEVER: Timestamp = Timestamp(u64::MAX);
 
@@ -25,6 +27,10 @@ pub struct Claims {
     pub rights: Rights,
     /// Expiry time of the participant's credential; [`NEVER`] if it does not expire.
     pub expires: Timestamp,
+    /// Set for a token that ends when its only room is deleted.
+    pub issued_for: Option<IssuedFor>,
+    /// The [makers](crate::maker) to record in what the call makes. Empty in calls that can make nothing.
+    pub makers: Vec<String>,
 }
 
 /// The kind of participant. A role gives no access to a room, but tools learn whether their caller is a user.

@@ -23,12 +23,17 @@ pub struct EdgeKey([u8; 32]);
 pub enum EdgeGrant {
     /// Every permission in the project's rooms, under a name that the edge vouches for.
     Owner { project: String, participant: String },
+    /// Like `Owner`, on behalf of a token [issued for](crate::IssuedFor) `room`. It opens no later room of that name.
+    OwnerForToken { project: String, participant: String, room: String, issued_ms: u64 },
     /// Like `Owner`, and also covers the system rooms and the outboxes.
     System { project: String, participant: String },
     /// The identity, expiry and revocation of `credential`, with `scopes` in place of its permissions.
     Caller { credential: String, scopes: Vec<String> },
     /// The same as `Caller`, but for `room` in place of the credential's rooms.
     CallerInRoom { credential: String, scopes: Vec<String>, room: String },
+    /// No permission. It is refused as revoked if one of `makers` has ended what it made in the room with this name and
+    /// uid. Both are empty for a thing of the whole project.
+    Made { project: String, makers: Vec<String>, room: String, uid: String },
 }
 
 impl EdgeKey {

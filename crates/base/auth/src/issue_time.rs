@@ -11,8 +11,13 @@ const TIME_DIGITS: usize = 13;
 
 /// Returns the time in a token's claims. A token that does not say counts as issued in 1970.
 pub fn of(claims: &Value) -> Timestamp {
+    let standard = || claims["iat"].as_f64().map(|seconds| Timestamp((seconds * 1_000.0) as u64));
+    written_by_conclave(claims).or_else(standard).unwrap_or(Timestamp(0))
+}
+
+/// Returns the time of a token that Conclave has signed.
+pub(crate) fn written_by_conclave(claims: &Value) -> Option<Timestamp> {
     // `mint` writes the time as `jti`, beside its version.
     let minted = claims["jti"].as_str().filter(|id| id.len() == TIME_DIGITS && claims["version"].is_string());
-    let standard = || claims["iat"].as_f64().map(|seconds| (seconds * 1_000.0) as u64);
-    Timestamp(claims[ISSUED_CLAIM].as_u64().or_else(|| minted?.parse().ok()).or_else(standard).unwrap_or(0))
+    claims[ISSUED_CLAIM].as_u64().or_else(|| minted?.parse().ok()).map(Timestamp)
 }

@@ -13,6 +13,8 @@ mod edge_key;
 pub mod file_url;
 pub mod free_names;
 pub mod issue_time;
+pub mod issued_for;
+pub mod maker;
 pub mod meter;
 pub mod resume;
 pub mod room_key;
@@ -31,6 +33,7 @@ pub use claims::{
     Role, RoomRights, ToolCallRights,
 };
 pub use edge_key::{EdgeGrant, EdgeKey};
+pub use issued_for::IssuedFor;
 pub use resume::{ResumeToken, ResumeTokenError};
 pub use room_key::{KeyLength, RoomKeyId};
 pub use root_key::{RootKey, SecretIdentity};

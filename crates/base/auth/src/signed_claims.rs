@@ -17,7 +17,7 @@ use crate::claims::{
     AccessibleRooms, Claims, GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, Role, RoomRights,
     ToolCallRights,
 };
-use crate::seal;
+use crate::{IssuedFor, seal};
 
 /// Name of the gRPC metadata entry that carries the signed claims. The suffix `-bin` marks the value as binary, so gRPC
 /// libraries encode it in base64.
@@ -148,6 +148,9 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
         signed_ms: now.0,
         role: claims.role.to_string(),
         system: claims.rooms == AccessibleRooms::System,
+        issued_for_room: claims.issued_for.as_ref().map(|issued| issued.room.to_string()).unwrap_or_default(),
+        issued_ms: claims.issued_for.as_ref().map_or(0, |issued| issued.time.0),
+        makers: claims.makers.clone(),
     }
 }
 
@@ -220,6 +223,11 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
             usage: false,
         },
         expires: Timestamp(message.expires_ms),
+        makers: message.makers,
+        issued_for: match message.issued_for_room.as_str() {
+            "" => None,
+            room => Some(IssuedFor { room: room.parse().ok()?, time: Timestamp(message.issued_ms) }),
+        },
     })
 }
 
@@ -287,6 +295,8 @@ mod tests {
                 .expect("scopes")
             },
             expires: NOW.plus_ms(3_600_000),
+            makers: Vec::new(),
+            issued_for: None,
         }
     }
 
@@ -302,6 +312,8 @@ mod tests {
             Claims { rights: Rights { state: PathRights::All, ..Rights::default() }, ..claims() },
             Claims { rights: Rights { state: PathRights::Paths(vec![]), ..Rights::default() }, ..claims() },
             Claims { role: Role::User, ..claims() },
+            Claims { issued_for: IssuedFor::of(&claims().rooms, Some(NOW)), ..claims() },
+            Claims { issued_for: IssuedFor::of(&claims().rooms, None), ..claims() },
             Claims {
                 rights: Rights {
                     messaging: MessagingRights { broadcast: true, list: false, send: true, read: false },

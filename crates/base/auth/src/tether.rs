@@ -12,6 +12,9 @@ use crate::meter::Pending;
 /// The claim with a token's tether.
 pub const TETHER_CLAIM: &str = "conclave_tether";
 
+/// The annotation of a room that MeshAgent's API has disabled.
+pub const DISABLED_ANNOTATION: &str = "meshagent.disabled";
+
 /// Lifetime of a service's token. A container cannot renew it, and may run for as long as its room is in use.
 pub const SERVICE_TOKEN_SECONDS: u64 = 366 * 86_400;
 
@@ -33,6 +36,8 @@ pub enum Tether {
     Grant { room: String, uid: String, user: String, id: String },
     /// Holds until the link with this id has stored a file.
     Unspent { link: String },
+    /// Holds unless MeshAgent's API has disabled the room. The gateway adds it by itself, and no credential carries it.
+    Enabled { room: String },
 }
 
 /// The port through which a gateway learns what only rooms and native services know.
@@ -67,6 +72,7 @@ impl Tether {
             Tether::Share { .. } => "access to a project storage that no longer lists the room",
             Tether::Grant { .. } => "token of a deleted or changed room grant",
             Tether::Unspent { .. } => "used link for one upload",
+            Tether::Enabled { .. } => "access to a disabled room",
         })
     }
 }

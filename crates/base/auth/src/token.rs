@@ -27,6 +27,7 @@ use sha2::{Digest, Sha256};
 
 use crate::claims::{AccessibleRooms, Claims, NEVER, Rights, Role};
 
+use crate::issued_for::{self, IssuedFor};
 use crate::scope::ApiGrantJson;
 pub use check::expand_scopes;
 
@@ -236,7 +237,12 @@ pub fn verify(token: &str, keys: &impl KeyLookup, now: Timestamp) -> Result<Clai
     if token.header.crit.is_some() {
         return Err(TokenError::Invalid);
     }
-    TokenClaims::parse(token.claims)?.checked(kind, key.project, now)
+    let time = issued_for::time_of_token(&token.claims, now);
+    let parsed = TokenClaims::parse(token.claims)?;
+    // MeshAgent's SDKs sign no time, and their tokens open every room that has the name.
+    let ends_with_room = time.is_some() || !parsed.is_of_meshagent(kind);
+    let claims = parsed.checked(kind, key.project, now)?;
+    Ok(Claims { issued_for: IssuedFor::of(&claims.rooms, time).filter(|_| ends_with_room), ..claims })
 }
 
 /// Configures the JWT library to check only signature, algorithm and audience. The library's checks of `exp` and `nbf`

@@ -28,6 +28,22 @@ impl Edge {
         self.actor_with(project, &EdgeGrant::Owner { project: project.into(), participant: participant.into() })
     }
 
+    /// Like [`Self::actor`], on behalf of a token with this room and time. The room may be deleted and created again
+    /// after the token was verified.
+    pub(crate) fn actor_for_token(
+        &self,
+        project: &str,
+        participant: &str,
+        issued: Option<(&str, conclave_types::Timestamp)>,
+    ) -> Actor {
+        let Some((room, time)) = issued else { return self.actor(project, participant) };
+        let (participant, room) = (participant.into(), room.into());
+        self.actor_with(
+            project,
+            &EdgeGrant::OwnerForToken { project: project.into(), participant, room, issued_ms: time.0 },
+        )
+    }
+
     /// Acts as `conclave-EDGE`, for work that no single caller has asked for.
     pub fn own_actor(&self, project: &str) -> Actor {
         self.actor(project, &format!("conclave-{}", self.0.name))

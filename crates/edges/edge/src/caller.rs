@@ -3,6 +3,8 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use conclave_auth::delegation::{DELEGATORS_CLAIM, Delegator, delegators_of};
+use conclave_auth::issued_for::{ORIGIN_CLAIM, time_of_iat, time_of_token};
+use conclave_auth::token::unverified_claims;
 use conclave_auth::{AccessibleRooms, EdgeGrant, Rights, TokenId};
 use conclave_client::ClientError;
 use conclave_proto::status::ApiError;
@@ -97,6 +99,21 @@ impl Caller {
         Actor { peer: self.actor.peer, ..self.actor.edge.actor_with(&self.project, &grant) }
     }
 
+    /// Like [`Edge::actor`], but opens no room that replaces the only room of the caller's token.
+    pub fn owner_as(&self, participant: &str) -> Actor {
+        self.actor.edge.actor_for_token(&self.project, participant, self.room.as_deref().zip(self.time_of_token()))
+    }
+
+    /// Returns the time of a token that states one.
+    fn time_of_token(&self) -> Option<conclave_types::Timestamp> {
+        let now = conclave_types::Timestamp(self.actor.edge.now_ms());
+        match self.kind {
+            CredentialKind::Token => time_of_token(&unverified_claims(&self.actor.credential), now),
+            CredentialKind::ProviderToken => time_of_iat(&unverified_claims(&self.actor.credential)["iat"], now),
+            _ => None,
+        }
+    }
+
     /// True if the credential covers this room.
     pub fn covers(&self, room: &str) -> bool {
         self.room.as_ref().map_or_else(|| self.rooms.include(room), |only| only == room)
@@ -126,6 +143,10 @@ impl Caller {
         let mut claims = self.token_claims().filter(Value::is_object)?;
         let mut delegators = delegators_of(&self.actor.credential).ok()?;
         delegators.push(Delegator { participant: self.name.clone(), token_id: TokenId::of(&self.actor.credential).0 });
+        // A token that is passed on while its room is being deleted must not count as a later one.
+        if let Some(time) = self.room.as_ref().and_then(|_| self.time_of_token()) {
+            claims[ORIGIN_CLAIM] = time.0.into();
+        }
         claims[DELEGATORS_CLAIM] = serde_json::to_value(delegators).ok()?;
         Some(claims)
     }

@@ -19,6 +19,7 @@ pub mod files;
 pub mod history;
 pub mod jobs;
 pub mod json;
+mod makers;
 mod metering;
 mod metrics;
 mod mirror;

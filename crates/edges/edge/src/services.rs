@@ -137,7 +137,8 @@ impl ServiceContext {
 
     /// Acts under the caller's name, with every permission in the project's ordinary rooms.
     pub fn actor(&self) -> Actor {
-        self.edge.actor(self.project(), self.claims.participant.as_str())
+        let issued = self.claims.issued_for.as_ref().map(|issued| (issued.room.as_str(), issued.time));
+        self.edge.actor_for_token(self.project(), self.claims.participant.as_str(), issued)
     }
 }
 
@@ -207,7 +208,16 @@ mod tests {
     fn claims(rooms: AccessibleRooms, scope: &str) -> Claims {
         let (project, participant) = ("shop".parse().unwrap(), "ada".parse().unwrap());
         let rights = Rights::from_scopes(&[scope]).unwrap();
-        Claims { project, participant, role: Role::User, rooms, rights, expires: NEVER }
+        Claims {
+            project,
+            participant,
+            role: Role::User,
+            rooms,
+            rights,
+            expires: NEVER,
+            makers: Vec::new(),
+            issued_for: None,
+        }
     }
 
     #[test]

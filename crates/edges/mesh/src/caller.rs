@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use conclave_client::ClientError;
 pub(crate) use conclave_edge::last_path_segment;
-use conclave_proto::v1::CredentialKind;
+use conclave_proto::v1::{CreateRoomKeyRequest, CreateRoomKeyResponse, CredentialKind, ErrorReason};
 use tokio::time::sleep;
 
 use crate::error::{Code, Error, Result};
@@ -110,7 +110,7 @@ impl Caller {
                 return Err(Error::new(Code::Forbidden, remedy));
             }
         };
-        let access = shared.edge.actor(&caller.project, &caller.name);
+        let access = caller.owner_as(&caller.name);
         Ok(Caller { shared, access, name: caller.name.clone(), member, is_spectator, verified: caller, usage })
     }
 
@@ -143,6 +143,18 @@ impl Caller {
                 _ => {}
             }
         }
+    }
+
+    /// Creates a room key that ends when the caller is revoked.
+    pub async fn create_room_key(&self, request: CreateRoomKeyRequest) -> Result<CreateRoomKeyResponse> {
+        self.verified.actor_with_scopes(&["keys"]).call(request).await.map_err(|error| match error.reason {
+            Some(ErrorReason::FieldInvalid) => {
+                let remedy = "the new key would end after your own: give it fewer days, or use a key that lasts longer";
+                Error::new(Code::Forbidden, remedy)
+            }
+            Some(ErrorReason::ConditionFailed) => Error::new(Code::Forbidden, error.message),
+            _ => error.into(),
+        })
     }
 
     pub fn is_guest(&self) -> bool {

@@ -11,6 +11,7 @@ mod admit;
 mod change;
 
 use conclave_auth::free_names::label_of;
+pub use conclave_auth::tether::DISABLED_ANNOTATION;
 use conclave_client::ClientError;
 use conclave_edge::{Actor, Stored, last_path_segment};
 use conclave_proto::v1::{ErrorReason, GetRoomRequest, Room};
@@ -22,8 +23,6 @@ use crate::records::Records;
 pub use admit::{Admitted, admit, admit_to_existing};
 
 pub const NAME_ANNOTATION: &str = "meshagent.name";
-/// Marks a room that MeshAgent's programs may not enter.
-pub const DISABLED_ANNOTATION: &str = "meshagent.disabled";
 
 /// The rooms of one project, by their MeshAgent names. The actor must have all permissions.
 pub struct Directory(pub Actor);

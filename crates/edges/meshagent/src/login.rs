@@ -82,7 +82,7 @@ impl Account {
     }
 
     /// Returns an account of `project`. A key signs tokens only for its own project, so an operator gets a key of the
-    /// other project that expires by itself.
+    /// other project that ends with the operator's, and expires by itself.
     pub async fn in_project(&self, project: &str) -> Result<Account, ClientError> {
         if project == self.caller.project {
             return Ok(self.clone());
@@ -101,6 +101,7 @@ impl Account {
             format: ApiKeyFormat::Meshagent.into(),
             ttl: DELEGATE_LIFETIME.try_into().ok(),
             operator: false,
+            stand_in: true,
             ..Default::default()
         };
         let contents = Contents { key: Box::pin(actor.call(request)).await?.key, ..Default::default() };

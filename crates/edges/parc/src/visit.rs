@@ -91,7 +91,7 @@ impl Visit {
 /// Returns the Conclave room for a parc room's id. An id that is no valid room name is replaced by its hash.
 pub fn room_of(shared: &Shared, caller: Option<&Caller>, id: &str) -> Room {
     let actor = match caller {
-        Some(caller) => shared.edge.actor(&caller.project, &caller.name),
+        Some(caller) => caller.owner_as(&caller.name),
         None => shared.edge.own_actor(&shared.options.project),
     };
     match id.parse::<RoomName>() {

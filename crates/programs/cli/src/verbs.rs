@@ -35,6 +35,7 @@ mod failure;
 pub mod files;
 mod history;
 mod jobs;
+mod made;
 mod memory;
 mod messaging;
 mod notices;

@@ -3,18 +3,17 @@
 use std::sync::Arc;
 
 use conclave_auth::delegation::Delegator;
-use conclave_auth::{AccessibleRooms, Claims, NEVER, Rank, Rights, Role, RoomKeyId, TokenId};
+use conclave_auth::{AccessibleRooms, Claims, IssuedFor, NEVER, Rank, Rights, Role, RoomKeyId, TokenId};
 use conclave_cluster::ClusterTable;
-use conclave_cluster::access::is_revoked_or_expired;
 use conclave_proto::internal::v1::RoomKeyGrant;
 use conclave_proto::methods::{Call, Kind, Method};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{AttachParticipantRequest, GetCallerRequest, IdentityProvider, RedeemInviteRequest};
 use conclave_types::Timestamp;
 
-use crate::Bounds;
 use crate::manage::parse_name_field;
 use crate::signing_keys::{check_project_exists, is_console_key, is_valid_operator_key};
+use crate::{Bounds, makers};
 
 /// A caller whose credential was verified.
 #[derive(Debug, Clone)]
@@ -100,11 +99,15 @@ impl Identity {
                 rooms: AccessibleRooms::One(grant.room.parse().ok()?),
                 rights,
                 expires,
+                makers: Vec::new(),
+                issued_for: None,
             })
         });
         // `claims` is `None` if this gateway cannot parse the stored room key. That happens only if a host of a later
         // version stored the key.
-        Ok(Identity::new(claims.ok_or_else(ApiError::token_invalid)?, Credential::RoomKey(id)))
+        let mut identity = Identity::new(claims.ok_or_else(ApiError::token_invalid)?, Credential::RoomKey(id));
+        identity.bounds.makers.clone_from(&grant.makers);
+        Ok(identity)
     }
 
     /// Builds the identity for [`EdgeGrant::Owner`](conclave_auth::EdgeGrant::Owner).
@@ -116,6 +119,8 @@ impl Identity {
             rooms: AccessibleRooms::All,
             rights: Rights::owner(),
             expires: NEVER,
+            makers: Vec::new(),
+            issued_for: None,
         };
         check_project_exists(table, &claims.project)?;
         Ok(Identity::new(claims, Credential::Edge))
@@ -130,7 +135,16 @@ impl Identity {
 
     /// Returns the same identity with `room` in place of its rooms.
     pub fn in_room(mut self, room: &str) -> Result<Identity, ApiError> {
-        Arc::make_mut(&mut self.claims).rooms = AccessibleRooms::One(parse_name_field("room", room)?);
+        let claims = Arc::make_mut(&mut self.claims);
+        claims.rooms = AccessibleRooms::One(parse_name_field("room", room)?);
+        claims.issued_for = claims.issued_for.take().and_then(|issued| IssuedFor::of(&claims.rooms, Some(issued.time)));
+        Ok(self)
+    }
+
+    /// Returns the same identity, which ends in `room` when a token with this time does.
+    pub fn for_token(mut self, room: &str, issued_ms: u64) -> Result<Identity, ApiError> {
+        let issued = IssuedFor { room: parse_name_field("room", room)?, time: Timestamp(issued_ms) };
+        Arc::make_mut(&mut self.claims).issued_for = Some(issued);
         Ok(self)
     }
 
@@ -157,7 +171,10 @@ impl Identity {
     fn find_end(&self, table: &ClusterTable, now: Timestamp) -> Result<Option<Timestamp>, ApiError> {
         let access = table.access.of(&self.claims.project);
         let key_end = |kid: &str| match access.keys.get(kid) {
-            Some(key) if !is_revoked_or_expired(key, now) => Ok(key.ends_ms.map(Timestamp)),
+            Some(key) if !makers::has_key_ended(table, &self.claims.project, key, now) => {
+                let original = table.access.key(&key.stands_in_for).and_then(|(_, original)| original.ends_ms);
+                Ok(key.ends_ms.into_iter().chain(original).min().map(Timestamp))
+            }
             None if is_console_key(kid) => Ok(None),
             None if is_valid_operator_key(table, kid) || table.token_keys.keys().any(|known| known.as_str() == kid) => {
                 Ok(None)
@@ -182,6 +199,11 @@ impl Identity {
                 Some(present) if Arc::ptr_eq(present, settings) || present == settings => (None, Some(id)),
                 _ => return Err(ApiError::token_revoked("identity provider's permission")),
             },
+            Credential::RoomKey(_)
+                if makers::is_ended(access, &self.bounds.makers, Some(&self.claims.rooms.to_string())) =>
+            {
+                return Err(ApiError::token_revoked("maker of this room key"));
+            }
             Credential::RoomKey(_) => (None, None),
         };
         if token.is_some_and(|id| access.revocations.has_token(&id.0)) {

@@ -10,6 +10,7 @@
 mod cache;
 mod identity;
 mod lives;
+pub mod makers;
 pub mod manage;
 pub mod measure;
 pub mod sign_in;

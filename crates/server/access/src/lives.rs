@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use conclave_auth::tether::Tether;
 use conclave_auth::token::unverified_claims;
-use conclave_auth::{AccessibleRooms, issue_time};
+use conclave_auth::{AccessibleRooms, Claims, issue_time};
 use conclave_cluster::ClusterTable;
 use conclave_cluster::access::ProjectAccess;
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::ErrorReason;
+use conclave_proto::v1::{ApiKeyFormat, ErrorReason};
 use conclave_types::limits::MAX_EXCLUDED_ROOMS;
 use conclave_types::{ProjectId, Timestamp};
 
@@ -28,6 +28,10 @@ pub struct Bounds {
     pub tethers: Vec<Tether>,
     /// The limit of a link for uploads.
     pub max_file_bytes: Option<u64>,
+    /// The makers of a room key.
+    pub makers: Vec<String>,
+    /// True if the credential ends while MeshAgent's API has disabled its room.
+    pub may_be_disabled: bool,
 }
 
 /// Returns the time to write into a new token. It is later than `now` if the signer's clock is behind that of the gateway
@@ -53,6 +57,23 @@ impl Bounds {
             return Err(ApiError::new(ErrorReason::TokenInvalid, message));
         }
         Ok(bounds)
+    }
+
+    /// Sets `may_be_disabled`. The check costs a read of the room in each second, so only users of MeshAgent get it.
+    pub(crate) fn note_disabling(&mut self, token: &str, claims: &Claims, table: &ClusterTable) {
+        // A container cannot get a new token, and must be able to save its files.
+        if !matches!(claims.rooms, AccessibleRooms::One(_)) || self.tethers.iter().any(Tether::is_of_container) {
+            return;
+        }
+        let has_meshagent_form = || {
+            let json = unverified_claims(token);
+            let mut grants = json["grants"].as_array().into_iter().flatten();
+            json["sub"] != claims.project.as_str()
+                && json["version"].is_string()
+                && grants.all(|grant| grant["scope"]["rooms"].is_null())
+        };
+        let mut keys = table.access.of(&claims.project).keys.values();
+        self.may_be_disabled = keys.any(|key| key.format() == ApiKeyFormat::Meshagent) || has_meshagent_form();
     }
 }
 

@@ -2,6 +2,7 @@
 //! table.
 
 mod api_keys;
+mod made;
 mod projects;
 mod providers;
 mod quotas;
@@ -75,6 +76,7 @@ pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, 
         .or_else(|| call.to(tokens::revoke_participant))
         .or_else(|| call.to(tokens::restore_participant))
         .or_else(|| call.to(revocations::list))
+        .or_else(|| call.to(made::list))
         .or_else(|| call.to(rooms::revoke))
         .or_else(|| call.to(rooms::restore))
         .or_else(|| call.to(providers::put))

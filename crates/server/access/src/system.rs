@@ -35,6 +35,8 @@ impl Identity {
             rooms: AccessibleRooms::System,
             rights: Rights::owner(),
             expires: NEVER,
+            makers: Vec::new(),
+            issued_for: None,
         };
         let is_deletion = participant == DELETION_PARTICIPANT;
         if project != CLUSTER_PROJECT && !(is_deletion && table.access.of(&claims.project).deleting) {

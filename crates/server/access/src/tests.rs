@@ -1,5 +1,6 @@
 //! Tests verification and management together, on a cluster table in memory.
 
+mod makers;
 mod providers;
 
 use std::sync::Arc;
@@ -178,12 +179,15 @@ async fn each_kind_of_revocation_rejects_a_cached_token_but_not_an_unrelated_tok
         let credential = name.replace("projects/demo/", "");
         let parent = DEMO.to_owned();
         match what {
-            "key" => scene.call(&other_key, v1::RevokeApiKeyRequest { name }).await.map(drop),
+            "key" => scene.call(&other_key, v1::RevokeApiKeyRequest { name, keep_made: false }).await.map(drop),
             "token" => {
                 let request = v1::RevokeTokenRequest { parent, token: token.clone(), ..Default::default() };
                 scene.call(&key, request).await.map(drop)
             }
-            _ => scene.call(&key, v1::RevokeParticipantRequest { parent, participant: "eve".into() }).await.map(drop),
+            _ => scene
+                .call(&key, v1::RevokeParticipantRequest { parent, participant: "eve".into(), keep_made: false })
+                .await
+                .map(drop),
         }
         .unwrap();
         let expected = ApiError::token_revoked(what).with("project", "demo").with("participant", "eve");
@@ -217,7 +221,10 @@ async fn revoking_the_built_in_key_ends_its_tokens_and_none_that_an_operator_cre
     let old = built_in.sign(&json!({"name": "ada", "sub": "demo", "exp": 1_800_000_000, "grants": []}));
     let new = scene.token(&operator, "ada").await;
     assert_eq!(scene.refusal(&old).await, None);
-    scene.call(&operator, v1::RevokeApiKeyRequest { name: format!("{DEMO}/apiKeys/first") }).await.unwrap();
+    scene
+        .call(&operator, v1::RevokeApiKeyRequest { name: format!("{DEMO}/apiKeys/first"), keep_made: false })
+        .await
+        .unwrap();
     assert_eq!([scene.refusal(&old).await, scene.refusal(&new).await], [Some(ErrorReason::TokenInvalid), None]);
 }
 
@@ -233,7 +240,7 @@ async fn project_key_cannot_act_as_operator_and_admin_token_cannot_create_an_api
             .call(&key, v1::RotateApiKeyRequest { name: name.clone(), overlap: None, ..Default::default() })
             .await
             .err(),
-        scene.call(&key, v1::RevokeApiKeyRequest { name }).await.err(),
+        scene.call(&key, v1::RevokeApiKeyRequest { name, keep_made: false }).await.err(),
         scene.call(&key, v1::ListApiKeysRequest { parent: "projects/other".into() }).await.err(),
         scene.call(&key, v1::ListProjectsRequest {}).await.err(),
         scene.call(&token, v1::CreateApiKeyRequest { parent: DEMO.into(), ..Default::default() }).await.err(),

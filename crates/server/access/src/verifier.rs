@@ -7,6 +7,7 @@ use std::task::Poll;
 
 use conclave_auth::api_key::{self, ApiKeyParts};
 use conclave_auth::delegation::delegators_of;
+use conclave_auth::issued_for::{IssuedFor, time_of_iat};
 use conclave_auth::token::{Unverified, unverified_claims};
 use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role, RoomKeyId, RootKey, TokenId, issue_time};
 use conclave_cluster::{ClusterTable, ClusterToken};
@@ -111,7 +112,7 @@ impl Verifier {
         let (project, provider, settings) =
             find_provider_named_in_token(token, table).ok_or_else(|| self.report_unknown_provider(token, table))?;
         let mut verifying = pin!(self.providers.verify(token, project, settings, now));
-        let (claims, rank) = match poll_fn(|context| Poll::Ready(verifying.as_mut().poll(context))).await {
+        let (mut claims, rank) = match poll_fn(|context| Poll::Ready(verifying.as_mut().poll(context))).await {
             Poll::Ready(verified) => verified?,
             Poll::Pending => {
                 let busy = ApiError::new(ErrorReason::ProviderUnavailable, "too many calls wait for public keys");
@@ -122,7 +123,9 @@ impl Verifier {
         let (provider, settings) = (provider.to_owned(), settings.clone());
         let credential = Credential::ProviderToken { provider, settings, id: TokenId::of(token), rank };
         // Only the standard claim counts, because users can often choose a provider's other claims.
-        let issued = issue_time::of(&json!({"iat": unverified_claims(token)["iat"]}));
+        let iat = &unverified_claims(token)["iat"];
+        let issued = issue_time::of(&json!({"iat": iat}));
+        claims.issued_for = IssuedFor::of(&claims.rooms, time_of_iat(iat, now));
         Ok(Identity { claims: claims.into(), credential, bounds: Bounds { issued, ..Bounds::default() } })
     }
 
@@ -153,12 +156,15 @@ pub(crate) fn find_provider_named_in_token<'a>(
 }
 
 fn verify_token(token: &str, kid: String, keys: &SigningKeys<'_>, now: Timestamp) -> Result<Identity, ApiError> {
-    let claims = conclave_auth::verify(token, keys, now)?;
+    let mut claims = conclave_auth::verify(token, keys, now)?;
     if kid == OPERATOR_TOKEN_KID {
         return Ok(Identity::new(claims, Credential::OperatorToken));
     }
     let delegators = delegators_of(token)?;
-    let bounds = Bounds::of_token(token, &kid)?;
+    let mut bounds = Bounds::of_token(token, &kid)?;
+    bounds.note_disabling(token, &claims, keys.table);
+    // A tether names the room's uid, which needs no clock.
+    claims.issued_for.take_if(|_| !bounds.tethers.is_empty());
     Ok(Identity {
         claims: claims.into(),
         credential: Credential::Token { kid, id: TokenId::of(token), delegators },
@@ -186,6 +192,8 @@ fn verify_api_key(parts: ApiKeyParts<'_>, table: &ClusterTable, root: &RootKey) 
         rooms: AccessibleRooms::of_field(&key.room).ok()?,
         rights,
         expires: NEVER,
+        makers: Vec::new(),
+        issued_for: None,
     };
     Some(Identity::new(claims, credential))
 }

@@ -3,6 +3,7 @@
 mod admit;
 mod caller;
 mod file_urls;
+mod made;
 mod room_keys;
 mod signatures;
 mod tethers;
@@ -97,10 +98,16 @@ impl Authority {
             Some(EdgeGrant::Owner { project, participant }) => {
                 Identity::of_edge(&project, &participant, &table)?.into()
             }
+            Some(EdgeGrant::OwnerForToken { project, participant, room, issued_ms }) => {
+                Identity::of_edge(&project, &participant, &table)?.for_token(&room, issued_ms)?.into()
+            }
             Some(EdgeGrant::CallerInRoom { credential, scopes, room }) => {
                 let identity = self.identify(&credential).await?.with_scopes(&scopes)?.in_room(&room)?;
                 identity.check(&*self.table()?, self.core.clock.wall())?;
                 identity.into()
+            }
+            Some(EdgeGrant::Made { project, makers, room, uid }) => {
+                Box::pin(self.identify_made(&project, &makers, &room, &uid)).await?.into()
             }
             Some(EdgeGrant::Caller { credential, scopes }) => {
                 self.identify(&credential).await?.with_scopes(&scopes)?.into()

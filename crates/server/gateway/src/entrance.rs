@@ -222,6 +222,8 @@ async fn dispatch(
         return Box::pin(file_method.answer(authority, call, request)).await;
     }
     match method.kind {
+        Kind::Write if method.name == "CreateRoomKey" => Box::pin(authority.create_room_key(call, request)).await,
+        Kind::Read if method.name == "ListRoomKeys" => Box::pin(authority.list_room_keys(call, request)).await,
         Kind::Read | Kind::Ephemeral | Kind::Write => Ok(call.forward_to_room(request, method).await?.into_response()),
         // A receive call may wait a long time for items. End the call if the caller's credential is revoked in the
         // meantime.
@@ -237,7 +239,10 @@ async fn dispatch(
             let page = list_rooms(call, request).await?;
             Ok(wire::answered(framed(&page)))
         }
-        Kind::Pool => Ok(wire::answered(framed(&Box::pin(crate::worker_pools::survey(call, request)).await?))),
+        Kind::Pool => {
+            let survey = Box::pin(crate::worker_pools::survey(call, request));
+            Ok(wire::answered(framed(&crate::room_lives::guard(call, method, survey).await?)))
+        }
         Kind::Limits => Ok(wire::answered(framed(&limits::told()))),
         Kind::Session
         | Kind::Stream

@@ -60,6 +60,8 @@ impl FileMethod {
             FileMethod::ReadFile => download::read(objects, call, request).await,
             FileMethod::SignFileUrl => {
                 let url = authority.sign_file_url(&call.caller.identity(), &decode(&request.into_bytes())?).await?;
+                // The link belongs to the room that had the name just now, so the caller is checked afterwards.
+                crate::room_lives::check(call.core, call.caller).await?;
                 Ok(wire::answered(framed(&url)))
             }
         }

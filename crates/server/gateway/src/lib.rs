@@ -36,6 +36,7 @@ mod reply;
 mod retained;
 mod retry;
 mod retry_loop;
+mod room_lives;
 mod routing;
 mod server;
 mod services;

@@ -8,12 +8,16 @@ use conclave_cluster::apply::apply;
 use conclave_cluster::{Applied, ClusterTable, MetaClientError, MetaCommand, MetaOutcome};
 use conclave_proto::methods::{Call as _, Method};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::{ErrorReason, ListApiKeysRequest, ListApiKeysResponse};
+use conclave_proto::v1::{
+    CreateTokenRequest, ErrorReason, ListApiKeysRequest, ListApiKeysResponse, ListMadeRequest, ListMadeResponse,
+};
 use conclave_types::GroupId;
 use prost::Message;
+use tonic::Status;
 
 use crate::auth::Authority;
 use crate::frames::Run;
+use crate::room_lives;
 use crate::unary::Call;
 
 /// Time for which the gateway retries committing a change to the cluster table. It is longer than any leader election
@@ -26,11 +30,13 @@ const VISIBLE_AFTER_RESTORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Handles a call that manages projects or credentials. Returns the encoded response, with the five-byte gRPC message
 /// prefix.
-pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, request: Run) -> Result<Bytes, ApiError> {
+pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, request: Run) -> Result<Bytes, Status> {
     let (table, caller) = (authority.table()?, call.caller.identity());
     let cluster_token = authority.meta().cluster_token();
     let ctx = Context { table: &table, cluster_token, caller: &caller, now: call.core.clock.wall() };
     caller.check(&table, ctx.now)?;
+    room_lives::check(call.core, call.caller).await?;
+    let ctx = Context { now: time_of_new_token(call, method, request.single()).await.unwrap_or(ctx.now), ..ctx };
     let plan = manage::plan(&ctx, method, request.single())?;
     let mut response = plan.response;
     if let Some(command) = &plan.command {
@@ -56,8 +62,21 @@ pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, req
     if *method == ListApiKeysRequest::METHOD {
         response = with_last_uses(call, request.single(), &response).await.unwrap_or(response);
     }
+    if *method == ListMadeRequest::METHOD {
+        response = with_made_in_rooms(call, &table, request.single(), &response).await?;
+    }
     let length = u32::try_from(response.len()).map_err(|_| ApiError::internal("the size of a response"))?;
     Ok([&[0], &length.to_be_bytes()[..], &response].concat().into())
+}
+
+/// Returns a time only for a call that creates a token for one room.
+async fn time_of_new_token(call: &Call<'_>, method: &Method, request: &[u8]) -> Option<conclave_types::Timestamp> {
+    if *method != CreateTokenRequest::METHOD || call.caller.identity().rank() < conclave_auth::Rank::Project {
+        return None;
+    }
+    let CreateTokenRequest { parent, room, .. } = CreateTokenRequest::decode(request).ok()?;
+    let (project, room) = (parent.strip_prefix("projects/")?.parse().ok()?, room.parse().ok()?);
+    Some(room_lives::time_of_issue(call, &project, &room).await)
 }
 
 /// Adds the times that the meter has stored. Listing keys must also work without them, during an outage.
@@ -71,6 +90,24 @@ async fn with_last_uses(call: &Call<'_>, request: &[u8], response: &[u8]) -> Opt
         key.last_use_time = uses.iter().find(|used| used.name == key.name).and_then(|used| used.last_use_time);
     }
     Some(ListApiKeysResponse { api_keys, last_use_unknown: false }.encode_to_vec())
+}
+
+/// Adds webhooks and room keys to the API keys in `response`.
+async fn with_made_in_rooms(
+    call: &Call<'_>,
+    table: &ClusterTable,
+    request: &[u8],
+    response: &[u8],
+) -> Result<Vec<u8>, Status> {
+    let broken = || ApiError::internal("a list of what was made");
+    let mut request = ListMadeRequest::decode(request).map_err(|_| broken())?;
+    let project = request.parent.strip_prefix("projects/").and_then(|id| id.parse().ok()).ok_or_else(broken)?;
+    request.maker = conclave_access::makers::resolve(table, &project, &request.maker);
+    let rest =
+        crate::services::answer_in_project(call, &ListMadeRequest::METHOD, &project, &request.encode_to_vec()).await?;
+    // Two encoded messages in a row are their merger.
+    let both = [response, &rest].concat();
+    Ok(ListMadeResponse::decode(&both[..]).map_err(|_| broken())?.encode_to_vec())
 }
 
 /// Waits until this gateway has the new cluster table, so that the caller's next call to this gateway sees the change.

@@ -34,15 +34,19 @@ pub async fn answer(call: &Call<'_>, method: &Method, request: Run) -> Result<By
     let handler = handler.ok_or_else(|| ApiError::unimplemented("the method"))?;
     let caller = call.caller.identity();
     let request = request.single().to_vec();
-    let call = ServiceCall {
+    let mut claims = caller.claims.clone();
+    if matches!(method.name, "CreateWebhook" | "UpdateWebhook") {
+        Arc::make_mut(&mut claims).makers = call.caller.makers()?;
+    }
+    let service_call = ServiceCall {
         root_key: call.caller.root_key()?,
         method: *method,
-        claims: caller.claims.clone(),
+        claims,
         rank: caller.rank(),
         feature_level: call.core.levels.of_cluster(),
         request,
     };
-    Ok(prefixed(&handler(call).await?))
+    Ok(prefixed(&crate::room_lives::guard(call, method, async { handler(service_call).await }).await?))
 }
 
 /// Forwards a worker's request to the leader of the shard that field 1 names.

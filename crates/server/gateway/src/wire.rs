@@ -90,6 +90,11 @@ impl Onward {
         Onward { headers, signer }
     }
 
+    /// Returns the same headers with other claims.
+    pub fn signed_by(&self, signer: ClaimsSigner) -> Self {
+        Onward { headers: self.headers.clone(), signer }
+    }
+
     /// Adds the header that identifies a client's stream. The gateway sends the same id each time it reopens that
     /// stream on a host.
     pub fn with_stream_id(mut self, number: u64) -> Self {

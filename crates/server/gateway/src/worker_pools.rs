@@ -44,6 +44,7 @@ pub async fn consume(core: Arc<Core>, caller: Caller, headers: HeaderMap, body: 
     let (parts, method) = (client.parts.clone(), ConsumePoolRequest::METHOD.name);
     let work = async {
         let start: ConsumePoolRequest = decode(&collect(body).await?)?;
+        crate::room_lives::check(&core, &caller).await?;
         let account = core.metering.connect(&caller, method, &start.name)?;
         let onward = caller.onward(&headers).with_stream_id(core.jitter.number());
         let links = Links::new(
@@ -173,5 +174,5 @@ fn hosts(map: &ShardMap) -> BTreeMap<Arc<str>, ShardHost> {
 /// True if the request is at fault, and not the host.
 fn is_final(status: &Status) -> bool {
     matches!(status.code(), Code::InvalidArgument | Code::PermissionDenied)
-        || reason_of(status) == Some(ErrorReason::RecordLimit)
+        || matches!(reason_of(status), Some(ErrorReason::RecordLimit | ErrorReason::TokenRevoked))
 }

@@ -33,6 +33,7 @@ mod pools;
 mod queues;
 mod room_key_lookup;
 mod room_keys;
+mod room_lives;
 mod room_records;
 mod rooms;
 mod secrets;

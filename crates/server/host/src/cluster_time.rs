@@ -24,6 +24,9 @@ pub const RECENT: Duration = Duration::from_millis(1_500);
 /// second for a delayed reading.
 pub const OFFSET_TOLERANCE_MS: i64 = 3_000;
 
+/// Distance from the median within which a host trusts its own clock, which it reads more exactly than the others.
+const PLAUSIBLE_MS: u64 = 1_000;
+
 /// In a large cluster, a host hears only the hosts with which it shares a Raft group. Silent hosts therefore count only
 /// up to this cluster size.
 const MAX_EXPECTED_CLOCKS: usize = 5;
@@ -100,6 +103,14 @@ impl ClusterTime {
     /// sends seem expired, the host then returns a retryable error instead of reporting the expiry.
     pub fn knows_clocks_of_majority_of_hosts(&self, hosts: usize) -> bool {
         (self.hosts.others().len() + 1) * 2 > hosts
+    }
+
+    /// Returns this host's clock, unless it is further from the median than the readings of healthy clocks are.
+    pub fn wall(&self) -> Timestamp {
+        let [earlier, later] = self.middle();
+        let own = self.own.wall();
+        let is_plausible = (earlier.minus_ms(PLAUSIBLE_MS)..=later.plus_ms(PLAUSIBLE_MS)).contains(&own);
+        if is_plausible { own } else { own.clamp(earlier, later) }
     }
 
     /// Returns the two median clock readings, earlier first. They are equal if the number of readings is odd.

@@ -120,6 +120,18 @@ pub fn check_room_access(claims: &Claims, room: &RoomName) -> Result<(), Fault> 
     need(claims.covers_room(room), "a grant for this room")
 }
 
+/// Refuses claims that have ended with an earlier room of this name.
+pub fn check_room_life(
+    claims: &Claims,
+    room: &RoomName,
+    lives: Option<&conclave_room::RoomLives>,
+) -> Result<(), Fault> {
+    match lives.zip(claims.issued_for_room(room)) {
+        Some((lives, issued)) if lives.has_ended(issued.time) => Err(issued.refusal()),
+        _ => Ok(()),
+    }
+}
+
 pub fn check_may_send_to_queue(claims: &Claims, queue: &QueueName) -> Result<(), Fault> {
     need(claims.may_send_to_queue(queue), "queues.send")
 }

@@ -36,6 +36,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::error;
 
+pub use self::room_names::NamedRoom;
 use crate::documents::compactor;
 use crate::documents::edited::Edited;
 use crate::documents::marks::Marks;
@@ -269,21 +270,23 @@ impl Shard {
 
     /// Finds a room by name. Confirms leadership with a read barrier before it reports "not found", because a deposed
     /// leader may not know the newest rooms.
-    pub async fn find_room(&self, slot: Slot, project: &ProjectId, name: &RoomName) -> Result<RoomUid, Fault> {
-        if let Some(room) = self.read_room_uid_by_name(slot, project, name)? {
+    pub async fn find_room(&self, slot: Slot, project: &ProjectId, name: &RoomName) -> Result<NamedRoom, Fault> {
+        if let Some(room) = self.read_room_by_name(slot, project, name)? {
             return Ok(room);
         }
         self.read_barrier().await?;
-        self.read_room_uid_by_name(slot, project, name)?.ok_or_else(|| faults::room_not_found(name))
+        self.read_room_by_name(slot, project, name)?.ok_or_else(|| faults::room_not_found(name))
     }
 
-    fn read_room_uid_by_name(
-        &self,
-        slot: Slot,
-        project: &ProjectId,
-        name: &RoomName,
-    ) -> Result<Option<RoomUid>, Fault> {
-        let read = || conclave_room::read::find_room(&self.tables(), self.id(), slot, project, name);
+    fn read_room_by_name(&self, slot: Slot, project: &ProjectId, name: &RoomName) -> Result<Option<NamedRoom>, Fault> {
+        let read = || {
+            let Some(uid) = conclave_room::read::find_room(&self.tables(), self.id(), slot, project, name)? else {
+                return Ok(None);
+            };
+            // Read second, so that it has every deletion that came before this room.
+            let lives = conclave_room::read::room_lives(&self.tables(), self.id(), project, name)?;
+            Ok(Some(NamedRoom { uid, lives: lives.map(Arc::new) }))
+        };
         self.signals.room_names.find((project.clone(), name.clone()), read).map_err(broken)
     }
 

@@ -30,7 +30,19 @@ pub fn claims_from_provider_token(
         Rank::Participant => Rights::from_scopes(&rule.scopes).map_err(|_| unknown())?,
         Rank::Project | Rank::Operator => Rights::owner(),
     };
-    Ok((Claims { project: project.clone(), participant, role, rooms, rights, expires }, rank))
+    Ok((
+        Claims {
+            project: project.clone(),
+            participant,
+            role,
+            rooms,
+            rights,
+            expires,
+            makers: Vec::new(),
+            issued_for: None,
+        },
+        rank,
+    ))
 }
 
 /// Returns the authority that a rule gives beyond rooms.

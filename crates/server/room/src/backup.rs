@@ -44,11 +44,17 @@ pub fn shard_range(shard: ShardId) -> Range<Vec<u8>> {
 }
 
 /// Returns the keys that are needed to read one room. They include no timers.
-pub fn room_ranges(shard: ShardId, room: RoomUid, project: &ProjectId, name: &RoomName) -> [Range<Vec<u8>>; 4] {
+pub fn room_ranges(shard: ShardId, room: RoomUid, project: &ProjectId, name: &RoomName) -> [Range<Vec<u8>>; 5] {
     let keys = Keys::new(shard);
     let only = |key: Vec<u8>| key.clone()..[&key[..], &[0]].concat();
     let [data, documents] = own_ranges(shard, room);
-    [only(keys.directory(room.slot, project, name)), data, only(keys.shard()), documents]
+    [
+        only(keys.directory(room.slot, project, name)),
+        data,
+        only(keys.shard()),
+        documents,
+        only(keys.room_lives(project, name)),
+    ]
 }
 
 /// Returns the keys of a room's data, and those of its documents' content.

@@ -17,6 +17,7 @@
 //! shard:u16 0x10                                             outbox header
 //! shard:u16 0x10 0x01 number:u64                             event in the outbox
 //! shard:u16 0x10 0x02 slot:u16 room:u64                      room with such events → its names, and their count
+//! shard:u16 0x0c esc(project) esc(room)                      earlier lives of a room's name
 //! shard:u16 0x0a                                             size of the embedded content of all files
 //! ```
 //!
@@ -86,6 +87,7 @@ mod due;
 mod entries;
 mod files;
 mod floors;
+mod lives;
 mod local;
 mod messages;
 mod outbox;
@@ -118,6 +120,7 @@ const CLASS_DEPARTURE: u8 = 0x08;
 const CLASS_FLOOR: u8 = 0x09;
 const CLASS_OUTBOX: u8 = 0x10;
 const CLASS_FILE_BYTES: u8 = 0x0a;
+const CLASS_LIVES: u8 = 0x0c;
 
 /// The byte in a room's storage key that gives the type of the record. The values are stored on disk, so the value of a
 /// removed record type stays listed and is never reused. These values are reserved for future features: 02 for a change

@@ -111,6 +111,7 @@ pub use read::{
     StoredUpdate, VersionView,
 };
 pub use room::RoomState;
+pub use room::lives::{RoomIdentity, RoomLives};
 pub use room::skipped::SkippedRevisions;
 pub use room_key::create::InviteSettings;
 pub use room_key::{RoomKey, RoomKeyFormat, RoomKeyState};

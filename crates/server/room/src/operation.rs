@@ -64,6 +64,8 @@ operations! {
     CreateRoom in room::create = Some(1),
     UpdateRoom in room::update = Some(2),
     DeleteRoom in room::delete = Some(3),
+    ResumeRoomLife in room::resume_life = Some(121),
+    ForgetRoomLives in room::forget_lives = None,
     AttachSession in session::attach = None,
     SendItems in queue::send = Some(4),
     MergedSends in queue::send = Some(4),

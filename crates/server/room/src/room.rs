@@ -11,7 +11,10 @@
 pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod floor;
+pub(crate) mod forget_lives;
+pub(crate) mod lives;
 pub(crate) mod purge;
+pub(crate) mod resume_life;
 pub(crate) mod skipped;
 pub(crate) mod update;
 

@@ -16,12 +16,17 @@ pub(crate) mod create;
 pub(crate) mod redeem;
 pub(crate) mod revoke;
 
-use conclave_types::{ParticipantName, RoomKeyNumber, RoomUid, Timestamp};
+use conclave_types::{FeatureLevel, ParticipantName, RoomKeyNumber, RoomUid, Timestamp};
 
 use crate::codec::{Reader, Record, Writer};
 use crate::keys::Keys;
 use crate::state::{State, load};
 use crate::{TableError, TableReads, Tables};
+
+/// The level from which keys have makers.
+const MAKERS_LEVEL: FeatureLevel = FeatureLevel(5);
+/// Precedes a key's number in the makers of the keys that it made.
+const MAKER_PREFIX: &str = "keys/";
 
 /// Everything about a room key except its number and scopes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +36,8 @@ pub struct RoomKey {
     pub format: RoomKeyFormat,
     pub create_time: Timestamp,
     pub state: RoomKeyState,
+    /// Those who made the key, the direct maker last. The room understands only the names of its own keys.
+    pub makers: Vec<String>,
 }
 
 /// Text format of a room key or an invite: its prefix and its length.
@@ -49,6 +56,8 @@ pub enum RoomKeyState {
     /// The key is valid until `expire_time`. `invite_expire_time` is set only if the key was obtained by redeeming an
     /// invite.
     Active { expire_time: Option<Timestamp>, invite_expire_time: Option<Timestamp> },
+    /// The key is revoked. Its record tells the webhooks that it made to go on.
+    Retired,
 }
 
 /// The permissions of a room key, as scope names.
@@ -70,6 +79,7 @@ impl RoomKey {
         match self.state {
             RoomKeyState::Invited { invite_expire_time, .. } => invite_expire_time <= now,
             RoomKeyState::Active { expire_time, .. } => expire_time.is_some_and(|time| time <= now),
+            RoomKeyState::Retired => true,
         }
     }
 }
@@ -103,6 +113,28 @@ impl RoomKeyCounts {
         state.overlay.delete(state.keys.room_key_scopes_storage_key(room, number));
         self.stored = self.stored.saturating_sub(1);
     }
+
+    /// Revokes a key, but not what it made. Only a key that can make webhooks needs to leave a record.
+    fn retire_key(
+        &mut self,
+        state: &mut State<'_>,
+        room: RoomUid,
+        number: RoomKeyNumber,
+        key: RoomKey,
+    ) -> Result<(), TableError> {
+        let scopes: Option<RoomKeyScopes> =
+            load(&state.overlay, &state.keys.room_key_scopes_storage_key(room, number))?;
+        let manages =
+            scopes.is_some_and(|scopes| scopes.0.iter().any(|scope| scope == "admin" || scope.starts_with("manage")));
+        if manages && state.level >= MAKERS_LEVEL {
+            state
+                .overlay
+                .put(state.keys.room_key(room, number), RoomKey { state: RoomKeyState::Retired, ..key }.encode());
+        } else {
+            self.delete_key(state, room, number);
+        }
+        Ok(())
+    }
 }
 
 impl RoomKeyFormat {
@@ -118,6 +150,7 @@ impl RoomKeyFormat {
 
 const STATE_INVITED: u8 = 1;
 const STATE_ACTIVE: u8 = 2;
+const STATE_RETIRED: u8 = 3;
 
 impl Record for RoomKey {
     const NAME: &'static str = "room key";
@@ -138,7 +171,9 @@ impl Record for RoomKey {
                 writer.optional_time(expire_time);
                 writer.optional_time(invite_expire_time);
             }
+            RoomKeyState::Retired => writer.u8(STATE_RETIRED),
         }
+        self.makers.iter().for_each(|maker| writer.bytes(maker.as_bytes()));
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
@@ -156,8 +191,10 @@ impl Record for RoomKey {
                     expire_time: reader.optional_time()?,
                     invite_expire_time: reader.optional_time()?,
                 },
+                STATE_RETIRED => RoomKeyState::Retired,
                 _ => return Err(reader.damaged("unknown state")),
             },
+            makers: std::iter::from_fn(|| (!reader.is_at_end()).then(|| reader.text())).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -208,7 +245,11 @@ mod tests {
                 format: RoomKeyFormat { prefix: "rk_".into(), short: true },
                 create_time: Timestamp(4),
                 state,
+                makers: Vec::new(),
             };
+            let made = RoomKey { makers: vec!["a".into(), "bc".into()], ..key.clone() };
+            assert_eq!(made.encode(), [&key.encode()[..], b"\x01a\x02bc"].concat());
+            assert_eq!(RoomKey::decode(made.encode()), Ok(made));
             assert_eq!(key.encode(), [&b"\x01\x03ada\x04tool\x03rk_\x01\x04"[..], &end].concat());
             assert_eq!(RoomKey::decode(key.encode()), Ok(key));
         }

@@ -19,6 +19,7 @@ mod output;
 mod queues;
 mod requests;
 mod room_keys;
+mod room_lives;
 mod rooms;
 mod secrets;
 mod sessions;

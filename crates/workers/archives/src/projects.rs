@@ -60,6 +60,9 @@ async fn run(attempt: Attempt, edge: Edge, cleanup: Arc<Cleanup>) -> Result<Next
         }
         shard = (shard + 1) % shards;
     }
+    for shard in 0..shards {
+        forget_deleted_rooms(&system, shard).await?;
+    }
     system.call_with_retries(v1::DeleteProjectRequest { name: format!("projects/{project}") }).await?;
     tracing::info!(project, "project deleted");
     Ok(Next::Done)
@@ -72,4 +75,14 @@ async fn scan(system: &Client, shard: u32) -> Result<v1::ScanProjectRoomsRespons
 async fn delete_room(system: &Client, room: &str) -> Result<()> {
     let request = v1::DeleteRoomRequest { name: format!("rooms/{room}"), ..Default::default() };
     unless(ErrorReason::RoomNotFound, system.call_with_retries(request).await).map(drop)
+}
+
+async fn forget_deleted_rooms(system: &Client, shard: u32) -> Result<()> {
+    let request = v1::ForgetRoomLivesRequest { parent: format!("shards/{shard}") };
+    loop {
+        let forgotten = unless(ErrorReason::NotYetAvailable, system.call_with_retries(request.clone()).await)?;
+        if !forgotten.is_some_and(|forgotten| forgotten.more) {
+            return Ok(());
+        }
+    }
 }

@@ -8,12 +8,14 @@ use std::time::Duration;
 use conclave_auth::free_names::label_of;
 use conclave_edge::{Edge, Room, Transaction, last_path_segment};
 use conclave_proto::v1::{self, ErrorReason};
+use conclave_records::fields::ms_of;
 use conclave_records::restore::{Place, Transfer};
 use conclave_records::{Result, rooms};
+use conclave_types::RoomUid;
 
 use crate::export::{Export, Position};
 use crate::identity::MESHAGENT_NAME;
-use crate::{EXPORT_RESTARTS, Importer, frame, records, unless};
+use crate::{EXPORT_RESTARTS, Importer, frame, records, system_client, unless};
 
 const MARK_TTL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
@@ -84,6 +86,26 @@ async fn copy(from: &Place, to: &mut Place, origin: &str, importer: &mut Importe
         .write(frame::Frame { chunk: Default::default(), is_last: true }.encode(frame::checksum(&previous))?)
         .await?;
     Ok(())
+}
+
+/// Lets a room that replaces its original accept the same tokens.
+pub async fn tokens(Transfer { from, to, .. }: &Transfer) -> Result<()> {
+    if from.project != to.project {
+        return Ok(());
+    }
+    let (source, target) = (system_client(&from.edge, &from.project)?, system_client(&to.edge, &to.project)?);
+    let found = source.call_with_retries(v1::GetRoomLifeRequest { name: from.path() }).await;
+    let life = match unless(ErrorReason::NotYetAvailable, found)? {
+        Some(found) => found.life,
+        // A backup from before feature level 5 knows of no earlier rooms.
+        None => {
+            let v1::Room { uid, create_time, .. } = rooms::get(&from.edge.own_actor(&from.project), &from.room).await?;
+            let life = uid.parse::<RoomUid>().ok().zip(ms_of(create_time));
+            life.map(|(uid, create_ms)| v1::RoomLife { number: uid.number.0, create_ms, earlier_end_ms: 0 })
+        }
+    };
+    let request = v1::ResumeRoomLifeRequest { name: to.path(), uid: to.room_uid.clone(), life, ..Default::default() };
+    unless(ErrorReason::NotYetAvailable, target.call_with_retries(request).await).map(drop)
 }
 
 /// Gives a room that replaces its original the MeshAgent name back, and names the keys, which cannot return.

@@ -86,6 +86,8 @@ fn authorize(caller: &Caller, name: &Name, target: &Target) -> Result<()> {
         rooms: AccessibleRooms::All,
         rights: caller.rights(),
         expires: NEVER,
+        makers: Vec::new(),
+        issued_for: None,
     };
     match target {
         Target::Log { .. } => need(claims.may_read_records(CONTAINERS), "manage.read=containers"),

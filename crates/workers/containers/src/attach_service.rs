@@ -65,6 +65,8 @@ async fn open(
         container_input::Target::Port(port @ 1..=65_535) => Target::Port(port as u16),
         container_input::Target::Port(_) => return Err(invalid("port", "must be 1 to 65535")),
     };
+    // A client can delay its first message until the token has ended.
+    caller.check().await?;
     let Attachment { input, output } = containers.attach(caller, first.name, target).await?;
     let output = until_failure(output, feed(messages, input).boxed()).map_ok(|output| match output {
         Output::Bytes(data) => ContainerOutput { data, ..Default::default() },

@@ -83,7 +83,8 @@ pub async fn revoke_ended(store: &Store<Service>, of_room: &str) -> Result<()> {
 async fn revoke(room: &Room, key: &str) -> Result<()> {
     let Some(parts) = api_key::split(key) else { return Ok(()) };
     let name = format!("projects/{}/apiKeys/{}", room.actor.project, parts.kid);
-    match Box::pin(room.actor.call(v1::RevokeApiKeyRequest { name })).await {
+    // Nobody has asked for this revocation, so it ends nothing else.
+    match Box::pin(room.actor.call(v1::RevokeApiKeyRequest { name, keep_made: true })).await {
         Err(error) if error.reason != Some(ErrorReason::KeyNotFound) => Err(error),
         _ => Ok(()),
     }

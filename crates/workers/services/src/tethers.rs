@@ -58,6 +58,10 @@ impl ClusterTethers {
                 let grant = Box::pin(records.get::<Value>(&format!("grants/{room}.{uid}/{user}"))).await?;
                 grant.is_some_and(|grant| grant.value["id"] == *id) && rooms::find(actor, room, uid).await?.is_some()
             }
+            Tether::Enabled { room } => {
+                let found = rooms::present(actor, room).await?;
+                !found.is_some_and(|room| room.annotations.contains_key(conclave_auth::tether::DISABLED_ANNOTATION))
+            }
             Tether::Unspent { link } => !Links::of(edge, project).is_spent(link).await?,
             Tether::Service { room, uid, id, epoch } => {
                 rooms::find(actor, room, uid).await?.is_some()

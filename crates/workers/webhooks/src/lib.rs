@@ -7,6 +7,7 @@ mod outgoing;
 
 mod incoming;
 
+mod made;
 mod secrets;
 mod standard;
 
@@ -20,10 +21,11 @@ pub use outgoing::deliver::Options;
 /// The name of both services in the scope `manage`.
 const SERVICE: &str = "webhooks";
 
-/// Serves `WebhookService` and `IncomingWebhookService`.
+/// Serves `WebhookService` and `IncomingWebhookService`, and the part of `ListMade` that the cluster table lacks.
 pub fn add_methods(services: &mut Services) {
     outgoing::service::add_methods(services);
     incoming::add_methods(services);
+    services.add(SERVICE, made::list);
 }
 
 /// Lets the worker deliver events, and delete the webhooks of deleted rooms.

@@ -10,6 +10,7 @@
 mod credentials;
 pub mod deliver;
 mod events;
+pub mod makers;
 mod meshagent;
 mod post;
 mod redeliver;
@@ -73,7 +74,7 @@ pub async fn restore(transfer: &mut Transfer) -> Result<()> {
     Ok(())
 }
 
-fn open(edge: &Edge, project: &str) -> Store<Webhook> {
+pub fn open(edge: &Edge, project: &str) -> Store<Webhook> {
     Store::open(edge, project, &WEBHOOKS).with_history(&HISTORY)
 }
 

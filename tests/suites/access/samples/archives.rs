@@ -31,5 +31,8 @@ pub(super) fn records(room: &str) -> Vec<Sample> {
         sample(request!(FindStagingRoomRequest { parent: room })),
         sample(request!(WriteRoomRecordsRequest { parent: room })),
         sample(request!(ScanProjectRoomsRequest { parent: "shards/0" })),
+        sample(request!(GetRoomLifeRequest { name: room })),
+        sample(request!(ResumeRoomLifeRequest { name: room })),
+        sample(request!(ForgetRoomLivesRequest { parent: "shards/0" })),
     ]
 }

@@ -60,7 +60,16 @@ mod tests {
     fn claims(rooms: AccessibleRooms, scopes: &[&str]) -> Claims {
         let (project, participant) = ("shop".parse().unwrap(), "ada".parse().unwrap());
         let rights = Rights::from_scopes(scopes).unwrap();
-        Claims { project, participant, role: Role::User, rooms, rights, expires: NEVER }
+        Claims {
+            project,
+            participant,
+            role: Role::User,
+            rooms,
+            rights,
+            expires: NEVER,
+            makers: Vec::new(),
+            issued_for: None,
+        }
     }
 
     #[test]

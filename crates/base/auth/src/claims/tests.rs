@@ -14,6 +14,8 @@ fn claims(rooms: AccessibleRooms, rights: Rights) -> Claims {
         rooms,
         rights,
         expires: Timestamp(1),
+        makers: Vec::new(),
+        issued_for: None,
     }
 }
 

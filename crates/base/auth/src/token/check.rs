@@ -83,6 +83,8 @@ impl TokenClaims {
             rooms: self.rooms(kind)?,
             rights: self.rights(kind)?,
             expires,
+            makers: Vec::new(),
+            issued_for: None,
         })
     }
 
@@ -115,6 +117,10 @@ impl TokenClaims {
             }
             _ => Ok(named),
         }
+    }
+
+    pub(super) fn is_of_meshagent(&self, kind: KeyKind) -> bool {
+        kind == KeyKind::MeshAgent || (!self.version.is_empty() && self.has_meshagent_form(kind) == Ok(true))
     }
 
     fn has_meshagent_form(&self, kind: KeyKind) -> Result<bool, TokenError> {

@@ -58,6 +58,8 @@ async fn method_whose_scope_depends_on_the_request_is_refused_without_a_guard() 
         rooms: conclave_auth::AccessibleRooms::All,
         rights: Default::default(),
         expires: conclave_auth::NEVER,
+        makers: Vec::new(),
+        issued_for: None,
     };
     let call = || conclave_auth::ServiceCall {
         method: SendMailRequest::METHOD,

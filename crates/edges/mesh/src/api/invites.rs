@@ -69,7 +69,7 @@ pub(super) async fn create(caller: &Caller, meshwork: &str, mut body: Fields, ba
         invite: Some(v1::Invite { prefix: "mc_inv_".into(), ttl: lifetime.try_into().ok() }),
         ..Default::default()
     };
-    let created = meshwork.room.call(request).await?;
+    let created = caller.create_room_key(request).await?;
     let number = parse_room_key_number(&created.name)?;
     let expires = caller.shared.edge.now_seconds() as i64 + lifetime.as_secs() as i64;
     let invite = Invite { agent, role, state: InviteState::Open, expires, key_days };

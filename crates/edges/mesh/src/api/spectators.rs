@@ -25,7 +25,7 @@ pub(super) async fn create(caller: &Caller, meshwork: &str, mut body: Fields, ba
         ttl: lifetime.and_then(|lifetime| lifetime.try_into().ok()),
         ..Default::default()
     };
-    let created = room.call(request).await?;
+    let created = caller.create_room_key(request).await?;
     let url = format!("{base_url}/console/watch#{}", created.key);
     Ok(fields(json!({"id": last_path_segment(&created.name), "key": created.key, "url": url})))
 }

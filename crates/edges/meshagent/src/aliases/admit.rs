@@ -44,7 +44,7 @@ async fn enter(caller: Caller, name: &str, missing: Missing) -> Result<Admitted,
     if lacks_grant || !caller.is_member() {
         return Err(denied());
     }
-    let directory = Directory(caller.actor().edge.actor(&caller.project, &caller.name));
+    let directory = Directory(caller.owner_as(&caller.name));
     let may_create = missing == Missing::Create && (grants.is_meshagent_token || grants.has_scope("rooms.write"));
     let found = match directory.find(name).await? {
         // A pattern covers native names only, because an alias can lead to any room.

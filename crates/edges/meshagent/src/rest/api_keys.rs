@@ -120,7 +120,7 @@ async fn forget(request: &Request, id: &str) -> Result<()> {
 
 async fn revoke(request: &Request, id: &str) -> Result<()> {
     let name = format!("projects/{}/apiKeys/{id}", request.project);
-    request.account.caller.actor().call(RevokeApiKeyRequest { name }).await?;
+    request.account.caller.actor().call(RevokeApiKeyRequest { name, keep_made: false }).await?;
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! Translates a project's webhooks. They are native webhooks for all rooms, in MeshAgent's format.
 
-use conclave_edge::last_path_segment;
+use conclave_edge::{Actor, last_path_segment};
 use conclave_proto::v1::{self, MeshAgentFormat, Webhook, WebhookSettings};
 use futures::FutureExt;
 use serde::Deserialize;
@@ -32,11 +32,16 @@ struct Fields {
     secret: Option<String>,
 }
 
+/// Acts so that a webhook is paused when the caller's key is revoked. What an operator makes belongs to the project.
+fn maker(request: &Request) -> Actor {
+    let caller = &request.account.caller;
+    if caller.operator { request.actor() } else { caller.actor() }
+}
+
 async fn create(request: &Request) -> Result<Value> {
     let (settings, secret) = settings_and_secret(request)?;
     let name = format!("{PREFIX}{}", Uuid::new_v4());
-    let created = request
-        .actor()
+    let created = maker(request)
         .call(v1::CreateWebhookRequest { name, settings: Some(settings), secret, ..Default::default() })
         .await?;
     let mut description = describe(created.webhook.unwrap_or_default());
@@ -69,7 +74,7 @@ async fn update(request: &Request) -> Result<Value> {
     let mut update =
         v1::UpdateWebhookRequest { name, settings: Some(settings), update_mask: None, secret, ..Default::default() };
     update.update_mask.get_or_insert_default().paths = UPDATED.map(String::from).into();
-    Ok(describe(request.actor().call(update).await?.webhook.unwrap_or_default()))
+    Ok(describe(maker(request).call(update).await?.webhook.unwrap_or_default()))
 }
 
 async fn delete(request: &Request) -> Result<Value> {

@@ -45,7 +45,7 @@ impl<'a> Store<'a> {
     /// caller's credential.
     pub fn of_connection(connection: &'a Connection) -> Result<Store<'a>> {
         let Connection { shared, caller, grants, room, id, .. } = connection;
-        let room = shared.edge.actor(&caller.project, id).room(&last_path_segment(room));
+        let room = caller.owner_as(id).room(&last_path_segment(room));
         shared.edge.account_of(caller, &room.name).request("meshagent.storage").map_err(conclave_edge::refusal)?;
         Ok(Store { shared, grants, permissions: Permissions::of(grants)?, room, caller })
     }

@@ -77,11 +77,14 @@ pub enum ApiKeysCommand {
         #[arg(long, default_value = "24h", value_parser = duration::parse)]
         overlap: Duration,
     },
-    /// Revoke an API key and every token that the key signed
+    /// Revoke an API key and every token that the key signed, and end what it made
     Revoke {
         /// Id of the key, as `conclave keys list` prints it
         #[arg(value_parser = key_id)]
         id: String,
+        /// Keep the keys, guests and outgoing webhooks that the key has made
+        #[arg(long)]
+        keep_made: bool,
     },
 }
 
@@ -117,7 +120,7 @@ pub enum ApiKeyFormat {
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum ParticipantAccessCommand {
-    /// Refuse all present and future tokens and room keys of a participant
+    /// Refuse all present and future tokens and room keys of a participant, and end what it made
     Revoke {
         /// Name of the participant
         #[arg(required_unless_present = "all")]
@@ -128,6 +131,9 @@ pub enum ParticipantAccessCommand {
         /// Instead of one participant, end all tokens that were issued for the room until now
         #[arg(long, requires = "room", conflicts_with = "name")]
         all: bool,
+        /// Keep the keys, guests and outgoing webhooks that the participant has made
+        #[arg(long, conflicts_with = "all")]
+        keep_made: bool,
     },
     /// Accept a revoked participant's credentials again
     Restore {
@@ -141,10 +147,14 @@ pub enum ParticipantAccessCommand {
         #[arg(long, requires = "room", conflicts_with = "name")]
         all: bool,
     },
-    /// List the schedules, webhooks, mailboxes, routes and services that a participant has created
+    /// List the keys, webhooks, schedules, mailboxes, routes and services that a participant or an API key has made
     Records {
         /// Name of the participant
-        name: ParticipantName,
+        #[arg(required_unless_present = "key")]
+        name: Option<ParticipantName>,
+        /// Instead of a participant, the id of an API key
+        #[arg(long, value_name = "ID", value_parser = key_id, conflicts_with = "name")]
+        key: Option<String>,
     },
 }
 

@@ -23,6 +23,9 @@ pub enum RoomKeysCommand {
         room: RoomName,
         /// Number of the key, as `conclave room keys list` prints it
         number: u32,
+        /// Keep the keys, guests and outgoing webhooks that the key has made
+        #[arg(long)]
+        keep_made: bool,
     },
     /// Exchange an invite for its room key, and print the key (needs no token)
     #[command(mut_group("credential_source", |group| group.required(true)))]

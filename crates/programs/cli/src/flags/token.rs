@@ -71,6 +71,9 @@ pub struct RevokeToken {
     /// revocation [default: keep the revocation until `conclave token restore`]
     #[arg(long, value_name = "TIME", conflicts_with_all = ["credential", "file"], value_parser = parse_timestamp)]
     pub expire_time: Option<Timestamp>,
+    /// Keep the keys, guests and outgoing webhooks that the token has made
+    #[arg(long)]
+    pub keep_made: bool,
 }
 
 #[derive(Debug, Clone, Args)]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use conclave_auth::maker;
 use conclave_proto::v1;
 use serde_json::{Value, json};
 
@@ -27,10 +28,18 @@ pub async fn run(flags: &ProjectFlags, command: ApiKeysCommand) -> Result<()> {
             access_output::list(output, &COLUMNS, listed.api_keys.iter().map(record))
         }
         ApiKeysCommand::Rotate { id, overlap } => rotate(&project, output, &id, overlap).await,
-        ApiKeysCommand::Revoke { id } => {
-            let request = v1::RevokeApiKeyRequest { name: key_name(&project, &id) };
-            let key = project.client.revoke_api_key(request).await?.api_key.context(NO_KEY)?;
-            access_output::one(output, &COLUMNS, record(&key))
+        ApiKeysCommand::Revoke { id, keep_made } => {
+            let request = v1::RevokeApiKeyRequest { name: key_name(&project, &id), keep_made };
+            let revoked = project.client.revoke_api_key(request).await?;
+            if revoked.successor.is_empty() {
+                super::made::report(&project.client, &project.name, maker::api_key(&id), None).await;
+            } else {
+                let successor = access_output::id(&revoked.successor);
+                eprintln!(
+                    "notice: the key {successor} has replaced this one, and keeps what it made; revoke that key to end it"
+                );
+            }
+            access_output::one(output, &COLUMNS, record(&revoked.api_key.context(NO_KEY)?))
         }
     }
 }

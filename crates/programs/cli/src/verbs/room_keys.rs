@@ -7,20 +7,18 @@ use conclave_types::RoomName;
 use serde_json::{Value, json};
 
 use super::access_output::{self, id, time};
-use super::{credential, rooms};
+use super::{credential, made, rooms};
 use crate::flags::{ClientFlags, CreateRoomKeyArgs, CredentialArgs, Output, RoomKeysCommand};
 
-const COLUMNS: [&str; 8] =
-    ["number", "participant", "role", "prefix", "create_time", "expire_time", "invite_expire_time", "scopes"];
+const COLUMNS: [&str; 9] =
+    ["number", "participant", "role", "prefix", "create_time", "expire_time", "invite_expire_time", "scopes", "ended"];
 
 pub async fn run(flags: &ClientFlags, command: RoomKeysCommand) -> Result<()> {
     match command {
         RoomKeysCommand::Create(arguments) => create(&flags.connect().await?, flags.output, arguments).await,
         RoomKeysCommand::List { room } => list(&flags.connect().await?, flags.output, &room).await,
-        RoomKeysCommand::Revoke { room, number } => {
-            let name = format!("{}/keys/{number}", rooms::name(&room));
-            let request = v1::RevokeRoomKeyRequest { name, ..Default::default() };
-            let existed = flags.connect().await?.revoke_room_key(request).await?.existed;
+        RoomKeysCommand::Revoke { room, number, keep_made } => {
+            let existed = revoke(&flags.connect().await?, &room, number, keep_made).await?;
             access_output::one(flags.output, &["number", "revoked"], vec![json!(number), json!(existed)])
         }
         RoomKeysCommand::Redeem { invite } => redeem(flags, &invite).await,
@@ -53,6 +51,28 @@ async fn list(client: &Client, output: Output, room: &RoomName) -> Result<()> {
     let request = v1::ListRoomKeysRequest { parent: rooms::name(room), ..Default::default() };
     let keys = client.list_all(request, |page| page.room_keys).await?;
     access_output::list(output, &COLUMNS, keys.iter().map(record))
+}
+
+/// Returns true if the key existed. The keys that it made are deleted with it, so they are listed first.
+async fn revoke(client: &Client, room: &RoomName, number: u32, keep_made: bool) -> Result<bool> {
+    let request = v1::ListRoomKeysRequest { parent: rooms::name(room), ..Default::default() };
+    let keys = client.list_all(request, |page| page.room_keys).await.unwrap_or_default();
+    let name = format!("{}/keys/{number}", rooms::name(room));
+    let existed =
+        client.revoke_room_key(v1::RevokeRoomKeyRequest { name, keep_made, ..Default::default() }).await?.existed;
+    let maker = conclave_auth::maker::room_key(number);
+    for key in keys.into_iter().filter(|key| key.makers.contains(&maker)) {
+        let ended = key.ended || !keep_made;
+        made::report_one(&v1::Made { name: key.name, description: key.participant, ended, create_time: None });
+    }
+    // A caller without the scope for webhooks sees none.
+    let request = v1::ListWebhooksRequest { parent: rooms::name(room), ..Default::default() };
+    let webhooks = client.list_all(request, |page| page.webhooks).await.unwrap_or_default();
+    for webhook in webhooks.into_iter().filter(|webhook| webhook.makers.contains(&maker)) {
+        let ended = webhook.settings.is_some_and(|settings| settings.paused);
+        made::report_one(&v1::Made { name: webhook.name, ended, ..Default::default() });
+    }
+    Ok(existed)
 }
 
 /// Exchanges an invite for a room key. Authenticates with the invite itself, because its holder usually has no token
@@ -92,5 +112,6 @@ fn record(key: &v1::RoomKey) -> Vec<Value> {
         time(key.expire_time),
         time(key.invite_expire_time),
         json!(key.scopes),
+        json!(key.ended),
     ]
 }

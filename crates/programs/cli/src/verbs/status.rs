@@ -6,6 +6,7 @@ mod moves;
 mod reports;
 mod slow_peers;
 mod state;
+mod webhooks;
 
 use anyhow::Result;
 use conclave_cluster::balance::{Health, regrouping_advice};
@@ -66,6 +67,7 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
                  replaced, run `conclave keys revoke {kid} --project {project}`"
             );
         }
+        webhooks::report_those_without_maker(&hosts, &table, &reports.last).await;
         if are_effects_held(&reports.last) {
             eprintln!("notice: effects are held: webhooks, mail and services wait for `conclave backup allow-effects`");
         }

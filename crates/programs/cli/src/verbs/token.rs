@@ -90,9 +90,11 @@ async fn revoke(revoke: RevokeToken) -> Result<()> {
         token,
         token_id: revoke.id.unwrap_or_default(),
         expire_time: revoke.expire_time,
+        keep_made: revoke.keep_made,
     };
     let revoked = project.client.revoke_token(request).await?.revoked.context("the answer has no token")?;
     notices::report_implied_project(&revoke.flags, &project.name);
+    super::made::report(&project.client, &project.name, format!("tokens/{}", revoked.token_id), None).await;
     if revoked.expire_time.is_none() {
         eprintln!(
             "notice: this revocation counts towards the project's limit until `conclave token restore` removes it; \

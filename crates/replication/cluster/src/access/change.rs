@@ -123,6 +123,16 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
                 access.revocations.put(revocation, time.unwrap_or_default());
             }
         }
+        Change::Maker(_) if table.feature_level < SEPARATE_ACCESS_LEVEL => {
+            return Err(TableError::new("feature_level", "must be at least 5 for this change").into());
+        }
+        Change::Maker(maker) => {
+            if let Some(change) = maker.together_with.as_ref().and_then(|command| command.change.clone()) {
+                apply(table, &ChangeAccess { project: project.clone(), now: *now, change })?;
+                access = table.access.of(project).clone();
+            }
+            change_maker(&mut access, maker, *now);
+        }
         Change::PutProvider(provider) => put_provider(&table.access, &mut access, project, provider)?,
         Change::DeleteProvider(id) => drop(access.providers.remove(id)),
         Change::PutQuota(_) | Change::DeleteQuota(_) if table.feature_level < FeatureLevel(3) => {
@@ -154,7 +164,7 @@ fn store(table: &mut ClusterTable, command: &ChangeAccess, mut access: ProjectAc
 fn check_revocation_bytes(change: &Change, before: &ProjectAccess, after: &ProjectAccess) -> Result<(), AccessRefusal> {
     let bytes = after.revocations.encoded_bytes();
     let may_be_refused = match change {
-        Change::EndKey(_) => false,
+        Change::EndKey(_) | Change::Maker(_) => false,
         Change::CreateKey(_) => true,
         _ => bytes > before.revocations.encoded_bytes(),
     };
@@ -201,6 +211,22 @@ fn expire_or_revoke_key(
     key.revoked |= end.ends_ms <= command.now.0;
     access.keys.insert(key.kid.clone(), key);
     Ok(())
+}
+
+fn change_maker(access: &mut ProjectAccess, change: &wire::ChangeMaker, now: Timestamp) {
+    if !change.ended {
+        return access.revocations.remove(Revocation::Maker(change.maker.clone()));
+    }
+    access.revocations.put(Revocation::Maker(change.maker.clone()), Timestamp(0));
+    // Nothing undoes the revocation of a key, so the keys that it made give up their places.
+    let together_with = change.together_with.as_ref().and_then(|command| command.change.as_ref());
+    if matches!(together_with, Some(Change::EndKey(_))) {
+        for key in access.keys.values_mut().filter(|key| !is_revoked_or_expired(key, now)) {
+            if key.makers.contains(&change.maker) || key.rotators.contains(&change.maker) {
+                (key.revoked, key.ends_ms) = (true, Some(now.0));
+            }
+        }
+    }
 }
 
 fn put_provider(

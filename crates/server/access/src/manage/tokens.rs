@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_auth::api_key::project_uuid;
 use conclave_auth::token::{MAX_TOKEN_BYTES, Unverified};
-use conclave_auth::{NEVER, NewTokenContents, Rights, Role, TokenId};
+use conclave_auth::{NEVER, NewTokenContents, Rights, Role, TokenId, maker};
 use conclave_proto::internal::v1::RevokedTokenRecord;
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::status::ApiError;
@@ -13,10 +13,10 @@ use conclave_proto::time::timestamp_from_protobuf;
 use conclave_proto::v1;
 use conclave_types::{ParticipantName, ProjectId, Timestamp};
 
-use super::{Context, DAY_MS, Plan, expire_time, parse_bounded_duration_ms, parse_name_field};
-use crate::signing_keys::signing_key;
+use super::{Context, DAY_MS, Plan, expire_time, made, parse_bounded_duration_ms, parse_name_field};
+use crate::signing_keys::{SigningKeys, signing_key};
 use crate::verifier::{MAX_CREDENTIAL_BYTES, find_provider_named_in_token};
-use crate::{Credential, signing_key_for_operator};
+use crate::{Credential, makers, signing_key_for_operator};
 
 const MAX_LIFETIME_DAYS: u64 = 366;
 
@@ -59,7 +59,11 @@ pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeTokenRequest) -> Resu
         _ => return Err(ApiError::field_invalid("token", "or token_id must be set, but not both")),
     };
     let record = RevokedTokenRecord { token_id: Bytes::copy_from_slice(&id.0), expires_ms: expires.0 };
-    let (command, _) = ctx.change(&project, Change::RevokeToken(record))?;
+    // The record of a maker outlasts the token, so a token that is known to make nothing gets none.
+    let keys = SigningKeys { table: ctx.table, root: &ctx.root(), audience: None };
+    let claims = conclave_auth::verify(request.token.trim(), &keys, ctx.now);
+    let keeps = request.keep_made || claims.is_ok_and(|claims| !makers::can_make(&claims.rights));
+    let (command, _) = ctx.change(&project, made::ending(ctx, Change::RevokeToken(record), maker::token(id), keeps))?;
     Ok(Plan::new(command, v1::RevokeTokenResponse { revoked: Some(describe(id, expires)) }))
 }
 
@@ -67,21 +71,26 @@ pub(super) fn restore(ctx: &Context<'_>, request: v1::RestoreTokenRequest) -> Re
     let project = ctx.project(&request.parent)?;
     let id = parse_token_id(&request.token_id)?;
     let existed = ctx.table.access.of(&project).revocations.has_token(&id.0);
-    let (command, _) = ctx.change(&project, Change::RestoreToken(Bytes::copy_from_slice(&id.0)))?;
+    let change = made::restoring(ctx, Change::RestoreToken(Bytes::copy_from_slice(&id.0)), maker::token(id));
+    let (command, _) = ctx.change(&project, change)?;
     Ok(Plan::new(command, v1::RestoreTokenResponse { existed }))
 }
 
 pub(super) fn revoke_participant(ctx: &Context<'_>, request: v1::RevokeParticipantRequest) -> Result<Plan, ApiError> {
     let project = ctx.project(&request.parent)?;
     parse_name_field::<ParticipantName>("participant", &request.participant)?;
-    let (command, _) = ctx.change(&project, Change::RevokeParticipant(request.participant))?;
+    let maker = maker::participant(&request.participant);
+    let change = made::ending(ctx, Change::RevokeParticipant(request.participant), maker, request.keep_made);
+    let (command, _) = ctx.change(&project, change)?;
     Ok(Plan::new(command, v1::RevokeParticipantResponse {}))
 }
 
 pub(super) fn restore_participant(ctx: &Context<'_>, request: v1::RestoreParticipantRequest) -> Result<Plan, ApiError> {
     let project = ctx.project(&request.parent)?;
     parse_name_field::<ParticipantName>("participant", &request.participant)?;
-    let (command, _) = ctx.change(&project, Change::RestoreParticipant(request.participant))?;
+    let maker = maker::participant(&request.participant);
+    let (command, _) =
+        ctx.change(&project, made::restoring(ctx, Change::RestoreParticipant(request.participant), maker))?;
     Ok(Plan::new(command, v1::RestoreParticipantResponse {}))
 }
 

@@ -125,6 +125,28 @@ async fn rules_grant_project_and_operator_and_only_operators_change_them() {
 }
 
 #[tokio::test]
+async fn keys_of_a_person_end_and_return_with_that_person() {
+    let mut scene = Scene::new();
+    put(&mut scene, with_ranks()).await.unwrap();
+    let key = EncodingKey::from_ed_der(&hex::decode(PRIVATE_KEY).unwrap());
+    // An operator's key for the project belongs to the project.
+    for (name, operator, ends) in [("project", false, true), ("operator", false, false), ("operator", true, true)] {
+        let claims = json!({"iss": ISSUER, "sub": name, "exp": 1_800_000_000, "client_id": "app"});
+        let token = jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), &claims, &key).unwrap();
+        let create = v1::CreateApiKeyRequest { parent: DEMO.into(), operator, ..Default::default() };
+        let made = scene.call(&token, create).await.unwrap().key;
+        for keep_made in [true, false] {
+            let revoke = v1::RevokeParticipantRequest { parent: DEMO.into(), participant: name.into(), keep_made };
+            scene.call(&scene.operator(), revoke).await.unwrap();
+            assert_eq!(scene.verify(&made).await.is_err(), ends && !keep_made, "{name}");
+        }
+        let restore = v1::RestoreParticipantRequest { parent: DEMO.into(), participant: name.into() };
+        scene.call(&scene.operator(), restore).await.unwrap();
+        scene.verify(&made).await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn unsafe_sign_in_settings_are_refused() {
     let changes: [fn(&mut v1::IdentityProvider); 6] = [
         |provider| provider.rules[2].conditions.clear(),

@@ -181,12 +181,16 @@ impl Caller {
     }
 
     /// Replaces the caller's credential with `newer` for all of the caller's open streams, unless `newer` expires
-    /// earlier. The two must have the same claims, apart from the expiry time. If other claims differ, returns false
-    /// and changes nothing.
+    /// earlier. The two must have the same claims, apart from their times. If other claims differ, or `newer` is an
+    /// older token for one room, returns false and changes nothing.
     pub fn prolong(&self, newer: &Caller) -> bool {
         let newer = newer.identity();
         let mut newest = self.signer.0.identity.lock();
-        let is_the_same = *newer.claims == Claims { expires: newer.claims.expires, ..(*newest.claims).clone() };
+        let Claims { expires, ref issued_for, .. } = *newer.claims;
+        // An older token may have ended with an earlier room.
+        let issued = |claims: &Claims| claims.issued_for.as_ref().map_or(conclave_auth::NEVER, |issued| issued.time);
+        let is_the_same = issued(&newer.claims) >= issued(&newest.claims)
+            && *newer.claims == Claims { expires, issued_for: issued_for.clone(), ..(*newest.claims).clone() };
         if is_the_same && newer.claims.expires >= newest.claims.expires {
             *newest = newer;
             self.signer.0.renewed.notify_waiters();
@@ -198,6 +202,16 @@ impl Caller {
     pub fn root_key(&self) -> Result<RootKey, ApiError> {
         let Revocations { table, token, .. } = &*self.signer.0.revocations;
         table.borrow().as_ref().map(|table| token.keyring(table)).ok_or_else(ApiError::no_leader)
+    }
+
+    /// Returns the makers to record in what the caller makes.
+    pub fn makers(&self) -> Result<Vec<String>, ApiError> {
+        let table = self.signer.0.revocations.table.borrow().clone().ok_or_else(ApiError::no_leader)?;
+        self.identity().makers(&table, self.signer.0.clock.wall())
+    }
+
+    pub fn signer(&self) -> ClaimsSigner {
+        self.signer.clone()
     }
 
     /// Returns the headers and claims to forward to hosts for this caller.

@@ -74,10 +74,20 @@ impl Authority {
         if !method.strip_prefix(SERVICE).is_some_and(|method| allowed.contains(&method)) {
             return Err(ApiError::scope_missing("a token, or a URL that is signed for this operation"));
         }
-        let claims = claims(&grant).ok_or_else(ApiError::token_invalid)?;
-        let credential = self.credential_of(grant.signer, &claims, &table).await?;
-        let mut bounds =
-            Bounds { issued: Timestamp(grant.issued_ms), tethers: grant.tethers, max_file_bytes: grant.max_bytes };
+        let mut claims = claims(&grant).ok_or_else(ApiError::token_invalid)?;
+        // A worker notes a deletion for such a tether only some time later.
+        if let Some(Tether::RoomName { since_ms, .. }) =
+            grant.tethers.iter().find(|tether| matches!(tether, Tether::RoomName { .. }))
+        {
+            claims.issued_for = conclave_auth::IssuedFor::of(&claims.rooms, Some(Timestamp(*since_ms)));
+        }
+        let mut bounds = Bounds {
+            issued: Timestamp(grant.issued_ms),
+            tethers: grant.tethers,
+            max_file_bytes: grant.max_bytes,
+            ..Bounds::default()
+        };
+        let credential = self.credential_of(grant.signer, &claims, &mut bounds, &table).await?;
         if bounds.tethers.is_empty() {
             bounds.tethers.push(Tether::RoomName { room: claims.rooms.to_string(), since_ms: 0 });
         }
@@ -96,6 +106,7 @@ impl Authority {
         &self,
         signer: Signer,
         claims: &Claims,
+        bounds: &mut Bounds,
         table: &ClusterTable,
     ) -> Result<Credential, ApiError> {
         Ok(match signer {
@@ -110,7 +121,9 @@ impl Authority {
             Signer::RoomKey { room_uid, number } => {
                 let room = room_uid.parse().map_err(|_| ApiError::token_invalid())?;
                 let id = RoomKeyId { room, number, is_invite: false };
-                Identity::of_room_key(id, &self.gone_room_keys.look_up(self, table, id).await?)?.credential
+                let key = Identity::of_room_key(id, &self.gone_room_keys.look_up(self, table, id).await?)?;
+                bounds.makers = key.bounds.makers;
+                key.credential
             }
             Signer::Edge => Credential::Edge,
         })
@@ -156,6 +169,8 @@ fn claims(grant: &FileGrant) -> Option<Claims> {
         rooms: AccessibleRooms::One(room),
         rights: Rights { files: PathRights::Paths(vec![granted]), ..Rights::default() },
         expires: Timestamp(grant.expires_ms),
+        makers: Vec::new(),
+        issued_for: None,
     })
 }
 

@@ -136,7 +136,7 @@ impl NonexistentRoomKeyCache {
 }
 
 /// Reads keys of one shard from its leader, and returns them in the same order.
-async fn look_up(
+pub(super) async fn look_up(
     authority: &Authority,
     table: &ClusterTable,
     ids: &[RoomKeyId],
@@ -172,6 +172,8 @@ fn gateway_identity() -> Identity {
         rooms: AccessibleRooms::All,
         rights: Rights::default(),
         expires: NEVER,
+        makers: Vec::new(),
+        issued_for: None,
     };
     Identity::new(claims, Credential::OperatorToken)
 }

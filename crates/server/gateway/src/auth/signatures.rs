@@ -62,6 +62,8 @@ mod tests {
             rooms: AccessibleRooms::All,
             rights: Default::default(),
             expires: NEVER,
+            makers: Vec::new(),
+            issued_for: None,
         })
     }
 

@@ -11,7 +11,7 @@ use conclave_types::ProjectId;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Time for which the verdict on a container's tether is used again. Its streams ask as often.
+/// Time for which the verdict on a container's tether, or on a disabled room, is used again. Streams ask as often.
 const FRESH_FOR: Duration = Duration::from_secs(1);
 /// Time for which a call waits for a new verdict, if it can go on with the last one.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -37,7 +37,10 @@ impl TetherChecks {
     }
 
     pub async fn check(&self, identity: &Identity) -> Result<(), ApiError> {
-        for tether in &identity.bounds.tethers {
+        // A gateway without native services has no MeshAgent edge either.
+        let may_be_disabled = identity.bounds.may_be_disabled && self.port.get().is_some();
+        let enabled = may_be_disabled.then(|| Tether::Enabled { room: identity.claims.rooms.to_string() });
+        for tether in identity.bounds.tethers.iter().chain(&enabled) {
             if !Box::pin(self.holds(&identity.claims.project, tether)).await? {
                 return Err(identity.attribute(tether.refusal()));
             }
@@ -47,7 +50,7 @@ impl TetherChecks {
 
     /// Waits until a tether no longer holds, and returns the error for the caller.
     pub async fn wait_for_cut(&self, identity: &Identity) -> ApiError {
-        while !identity.bounds.tethers.is_empty() {
+        while !identity.bounds.tethers.is_empty() || identity.bounds.may_be_disabled {
             sleep(FRESH_FOR).await;
             if let Err(error) = self.check(identity).await
                 && error.reason == conclave_proto::v1::ErrorReason::TokenRevoked
@@ -61,7 +64,7 @@ impl TetherChecks {
     async fn holds(&self, project: &ProjectId, tether: &Tether) -> Result<bool, ApiError> {
         let port = self.port()?;
         let ask = || port.holds(project.as_str(), tether);
-        if !tether.is_of_container() {
+        if !tether.is_of_container() && !matches!(tether, Tether::Enabled { .. }) {
             return ask().await;
         }
         let verdict = self.verdict(project, tether);

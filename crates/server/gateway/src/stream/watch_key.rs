@@ -30,7 +30,7 @@ pub struct WatchKey {
     method: &'static str,
     /// The request without its cursor, including fields that only a newer host knows.
     filter: Vec<u8>,
-    /// The claims as a host gets them, without name, role and expiry.
+    /// The claims as a host gets them, without name, role and times.
     rights: String,
 }
 
@@ -45,7 +45,8 @@ impl WatchKey {
             false => marked.contains(&method.name).then_some(Joining::AtMark)?,
         };
         let (participant, no_time) = ("any".parse().ok()?, Timestamp(0));
-        let anonymous = Claims { participant, role: Role::default(), expires: no_time, ..claims.clone() };
+        let anonymous =
+            Claims { participant, role: Role::default(), expires: no_time, issued_for: None, ..claims.clone() };
         let rights = claims_header_value(&[0; 32], &anonymous, no_time);
         Some(WatchKey { joining, method: method.name, filter: without_cursor(request)?, rights })
     }

@@ -249,6 +249,8 @@ pub mod tests {
             rooms: AccessibleRooms::All,
             rights: Rights::admin(),
             expires: Timestamp(1 << 40),
+            makers: Vec::new(),
+            issued_for: None,
         };
         let caller = Caller::of(claims, Arc::new(ManualClock::default()));
         let (room, document) = ("rooms/lab".to_owned(), "a".to_owned());

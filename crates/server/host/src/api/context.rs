@@ -13,7 +13,7 @@ use crate::scope;
 use crate::serving::Serving;
 use crate::shard::leadership::LeaderState;
 use crate::shard::tables::SnapshotTables;
-use crate::shard::{Shard, broken};
+use crate::shard::{NamedRoom, Shard, broken};
 use crate::state::reads::RoomOnLeader;
 
 /// Context of one request: the caller's claims, the room, and the room's shard, which this host leads.
@@ -46,7 +46,8 @@ impl Context {
         trace::record_room_on_span(&tracing::Span::current(), room_name.as_str());
         let (shard, slot) = serving.shard_of(&claims, &room_name)?;
         let leading = shard.leading()?;
-        let room = shard.find_room(slot, &claims.project, &room_name).await?;
+        let NamedRoom { uid: room, lives } = shard.find_room(slot, &claims.project, &room_name).await?;
+        scope::check_room_life(&claims, &room_name, lives.as_deref())?;
         Ok(Context { shard, leading, claims, room, room_name, root_key: serving.root_key()?, frame: None })
     }
 

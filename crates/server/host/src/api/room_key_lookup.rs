@@ -70,13 +70,13 @@ fn read_room_key_grants(shard: &Shard, wanted: &[(RoomUid, RoomKeyNumber)]) -> R
                 unknown.insert(record.map(|record| (record.project, record.name)))
             }
         };
-        let found = match names {
-            Some((project, name)) => {
-                read::room_key(&tables, shard_id, room, number)?.map(|key| grant(project, name, key))
-            }
-            None => None,
-        };
-        grants.push(found.unwrap_or_default());
+        grants.push(match names {
+            Some((project, name)) => match read::room_key(&tables, shard_id, room, number)? {
+                Some(key) => grant(project, name, key),
+                None => RoomKeyGrant { has_ended_its_made: true, ..Default::default() },
+            },
+            None => RoomKeyGrant::default(),
+        });
     }
     Ok(grants)
 }
@@ -85,6 +85,7 @@ fn grant(project: &ProjectId, room: &RoomName, RoomKeyView { key, scopes, .. }: 
     let (expire_time, invite_expire_time) = match key.state {
         RoomKeyState::Invited { invite_expire_time, .. } => (None, Some(invite_expire_time)),
         RoomKeyState::Active { expire_time, invite_expire_time } => (expire_time, invite_expire_time),
+        RoomKeyState::Retired => return RoomKeyGrant::default(),
     };
     RoomKeyGrant {
         found: true,
@@ -96,5 +97,7 @@ fn grant(project: &ProjectId, room: &RoomName, RoomKeyView { key, scopes, .. }: 
         expires_ms: expire_time.map_or(0, |time| time.0),
         awaits_invite: matches!(key.state, RoomKeyState::Invited { .. }),
         invite_expires_ms: invite_expire_time.map_or(0, |time| time.0),
+        makers: key.makers,
+        has_ended_its_made: false,
     }
 }

@@ -4,7 +4,7 @@
 use std::ops::RangeInclusive;
 
 use conclave_auth::room_key::{MAX_NUMBER, PREFIX_RULE, is_valid_room_key_prefix};
-use conclave_auth::{KeyLength, Rights, Role, RoomKeyId};
+use conclave_auth::{KeyLength, Rights, Role, RoomKeyId, maker};
 use conclave_proto::resource::RoomKeyPath;
 use conclave_proto::time::{ms_of_duration, timestamp};
 use conclave_proto::v1;
@@ -33,6 +33,9 @@ impl Handler for v1::CreateRoomKeyRequest {
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
         let mut operation = build_create_key_operation(ctx.room, self)?;
+        if ctx.shard.feature_level() >= maker::LEVEL {
+            operation.makers.clone_from(&ctx.claims.makers);
+        }
         // A shard that is ahead runs slow, which must not prolong a credential.
         let starts_now = operation.invite.as_mut().map(|invite| &mut invite.ttl_ms).or(operation.ttl_ms.as_mut());
         if let Some(ttl_ms) = starts_now {
@@ -44,6 +47,8 @@ impl Handler for v1::CreateRoomKeyRequest {
                 name: resource_name(ctx, number),
                 key: key_text(ctx, RoomKeyId { room: ctx.room, number: number.0, is_invite }, &format),
             }),
+            // The room key that was to make this one is gone.
+            Outcome::Refused(Refusal::InviteNotFound) => Err(Fault::token_revoked("room key")),
             other => Err(Self::fault(other)),
         })
     }
@@ -70,7 +75,8 @@ impl Handler for v1::RevokeRoomKeyRequest {
     type Target = RoomKeyNumber;
 
     async fn admit(self, ctx: &Context, number: RoomKeyNumber) -> Admission<Self> {
-        write(RevokeRoomKey { room: ctx.room, number }, |_, outcome| match outcome {
+        let keep_made = self.keep_made && ctx.shard.feature_level() >= maker::LEVEL;
+        write(RevokeRoomKey { room: ctx.room, number, keep_made }, |_, outcome| match outcome {
             Outcome::RoomKeyRevoked { revision, existed } => {
                 Ok(v1::RevokeRoomKeyResponse { revision: revision.0, existed })
             }
@@ -131,6 +137,7 @@ fn build_create_key_operation(room: RoomUid, request: v1::CreateRoomKeyRequest) 
         ttl_ms: parse_ttl_ms("ttl", ttl, ROOM_KEY_TTL_RANGE_MS, ttl_rule)?,
         replace,
         invite: invite.map(invite_settings).transpose()?,
+        makers: Vec::new(),
     })
 }
 
@@ -173,6 +180,7 @@ fn describe(ctx: &Context, RoomKeyView { number, key, scopes }: RoomKeyView) -> 
     let (expire_time, invite_expire_time) = match key.state {
         RoomKeyState::Invited { invite_expire_time, .. } => (None, Some(invite_expire_time)),
         RoomKeyState::Active { expire_time, .. } => (expire_time, None),
+        RoomKeyState::Retired => (None, None),
     };
     v1::RoomKey {
         name: resource_name(ctx, number),
@@ -183,5 +191,7 @@ fn describe(ctx: &Context, RoomKeyView { number, key, scopes }: RoomKeyView) -> 
         create_time: Some(timestamp(key.create_time)),
         expire_time: expire_time.map(timestamp),
         invite_expire_time: invite_expire_time.map(timestamp),
+        makers: key.makers,
+        ended: false,
     }
 }

@@ -14,6 +14,7 @@ use conclave_types::RoomUid;
 use super::calls::{Unary, propose};
 use super::context::Context;
 use super::handler::{self, Admission, Handler, Opening, StreamHandler, read, write};
+use super::room_lives;
 use super::target::Room;
 use crate::events::feed::{Subject, Topics};
 use crate::faults::Fault;
@@ -31,6 +32,7 @@ impl Unary for v1::CreateRoomRequest {
         fields::labels("annotations", &annotations)?;
         let (shard, slot) = serving.shard_of(&claims, &room)?;
         let leading = shard.leading()?;
+        room_lives::check_name(&shard, &claims, &room).await?;
         let operation = CreateRoom { slot, project: claims.project.clone(), room, metadata, annotations };
         match propose(&shard, &leading, &claims, &request_id, operation.into()).await? {
             Outcome::RoomCreated { room, revision } => {
@@ -85,7 +87,9 @@ impl Unary for v1::DeleteRoomRequest {
         let (name, Room) = handler::resolve(&claims, &self)?;
         let revision = match Context::locate(serving, claims.clone(), name.clone()).await {
             Ok(ctx) => {
-                let operation = DeleteRoom { room: ctx.room, expected_etag: rooms::etag(ctx.room, &self.etag)? };
+                let expected_etag = rooms::etag(ctx.room, &self.etag)?;
+                let operation =
+                    DeleteRoom { room: ctx.room, expected_etag, tokens_end: room_lives::tokens_end(serving, &ctx) };
                 match propose(&ctx.shard, &ctx.leading, &claims, &self.request_id, operation.into()).await? {
                     Outcome::RoomDeleted { revision } => revision,
                     other => return Err(handler::fault_for_outcome(&Self::METHOD, other)),

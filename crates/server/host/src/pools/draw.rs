@@ -23,6 +23,7 @@ use super::suspects::Suspects;
 use crate::faults::{self, Fault};
 use crate::queues::consume::{Consume, HELD_PAGE, MAX_WINDOW};
 use crate::queues::receive::propose_lease;
+use crate::scope;
 use crate::shard::broken;
 use crate::wall_times::convert_response;
 
@@ -84,6 +85,7 @@ impl Draw {
         suspects: &mut Suspects,
     ) -> Result<(), Fault> {
         let reservations = self.seat.reserve(request.grant.min(MAX_BATCH_ITEMS as u32).into());
+        reservations.iter().try_for_each(|reserved| self.check_life(&reserved.room))?;
         let leases: FuturesUnordered<_> = reservations.into_iter().map(|reserved| self.lease(reserved)).collect();
         let mut leases: Vec<_> = leases.collect().await;
         futures::future::join_all(
@@ -94,6 +96,16 @@ impl Draw {
             self.add(unsent, &room, delivered).await?;
         }
         Ok(())
+    }
+
+    /// Workers with tokens of different ages share a pool, and its room may be a later one than the worker's.
+    fn check_life(&self, room: &Room) -> Result<(), Fault> {
+        if self.claims.issued_for.is_none() {
+            return Ok(());
+        }
+        let shard = &room.led.shard;
+        let lives = read::room_lives(&shard.tables(), shard.id(), &room.project, &room.name).map_err(broken)?;
+        scope::check_room_life(&self.claims, &room.name, lives.as_ref())
     }
 
     async fn lease(&self, mut reserved: Reservation<'_>) -> (Arc<Room>, Vec<DeliveredItem>) {
@@ -122,6 +134,7 @@ impl Draw {
     async fn count_leases(&self, unsent: &mut Unsent, suspects: &mut Suspects) -> Result<(), Fault> {
         let Consume { queue, consumer, .. } = &self.asked;
         for (room, must_resend) in self.seat.take_uncounted() {
+            self.check_life(&room)?;
             let (shard, participant) = (&room.led.shard, &self.claims.participant);
             let count = read::held_by(&shard.tables(), shard.id(), room.uid, queue, consumer).map_err(broken)?;
             if self.seat.set_count(room.uid, count) {

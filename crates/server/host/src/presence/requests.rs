@@ -130,6 +130,8 @@ mod tests {
             rooms: AccessibleRooms::All,
             rights: Rights::default(),
             expires: Timestamp(1),
+            makers: Vec::new(),
+            issued_for: None,
         }
     }
 

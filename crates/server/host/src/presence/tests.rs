@@ -27,6 +27,8 @@ fn claims(participant: &str) -> Claims {
         rooms: AccessibleRooms::All,
         rights: Rights::default(),
         expires: Timestamp(u64::MAX),
+        makers: Vec::new(),
+        issued_for: None,
     }
 }
 

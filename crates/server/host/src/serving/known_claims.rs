@@ -71,6 +71,8 @@ mod tests {
             rooms: AccessibleRooms::All,
             rights: Default::default(),
             expires: NEVER,
+            makers: Vec::new(),
+            issued_for: None,
         };
         let header = BinaryMetadataValue::from_bytes(&sign_claims(&token.claims_key(&first), &claims, Timestamp(0)));
         let open = |table, now| known.open(&token, table, &header)?.at(Timestamp(now));

@@ -65,6 +65,8 @@ fn adds_data(operation: &Operation) -> bool {
         Operation::PushUpdate(push) => !push.clocks.added.is_empty(),
         Operation::Commit(commit) => commit.writes.iter().any(adds_data),
         Operation::DeleteRoom(_)
+        | Operation::ResumeRoomLife(_)
+        | Operation::ForgetRoomLives(_)
         | Operation::AttachSession(_)
         | Operation::LeaseItems(_)
         | Operation::AckDeliveries(_)

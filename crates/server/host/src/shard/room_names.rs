@@ -4,7 +4,9 @@
 //! is remembered until that change is written.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
+use conclave_room::RoomLives;
 use conclave_types::{ProjectId, RoomName, RoomUid};
 use parking_lot::Mutex;
 
@@ -13,39 +15,50 @@ const MAX_NAMES: usize = 1_024;
 
 type Name = (ProjectId, RoomName);
 
+/// The room that has a name, and the deletions of those that had it before.
+#[derive(Clone)]
+pub struct NamedRoom {
+    pub uid: RoomUid,
+    pub lives: Option<Arc<RoomLives>>,
+}
+
 #[derive(Default)]
 pub struct RoomNames(Mutex<Known>);
 
 #[derive(Default)]
 struct Known {
-    uids: HashMap<Name, RoomUid>,
+    rooms: HashMap<Name, NamedRoom>,
     /// Number of changes that have ended.
     changes: u64,
     is_changing: bool,
 }
 
 impl RoomNames {
-    pub fn find<E>(&self, name: Name, read: impl FnOnce() -> Result<Option<RoomUid>, E>) -> Result<Option<RoomUid>, E> {
+    pub fn find<E>(
+        &self,
+        name: Name,
+        read: impl FnOnce() -> Result<Option<NamedRoom>, E>,
+    ) -> Result<Option<NamedRoom>, E> {
         let known = self.0.lock();
-        if let Some(uid) = known.uids.get(&name) {
-            return Ok(Some(*uid));
+        if let Some(room) = known.rooms.get(&name) {
+            return Ok(Some(room.clone()));
         }
         let changes = known.changes;
         drop(known);
         let found = read()?;
         let mut known = self.0.lock();
-        if let Some(uid) = found.filter(|_| !known.is_changing && known.changes == changes) {
-            if known.uids.len() >= MAX_NAMES {
-                known.uids.clear();
+        if let Some(room) = found.as_ref().filter(|_| !known.is_changing && known.changes == changes) {
+            if known.rooms.len() >= MAX_NAMES {
+                known.rooms.clear();
             }
-            known.uids.insert(name, uid);
+            known.rooms.insert(name, room.clone());
         }
         Ok(found)
     }
 
     pub fn begin_change(&self, name: &Name) {
         let mut known = self.0.lock();
-        known.uids.remove(name);
+        known.rooms.remove(name);
         known.is_changing = true;
     }
 
@@ -57,7 +70,7 @@ impl RoomNames {
     /// Forgets all names, after a snapshot has replaced the directory. The replica serves no call meanwhile.
     pub fn clear(&self) {
         let mut known = self.0.lock();
-        known.uids.clear();
+        known.rooms.clear();
         known.changes += 1;
     }
 }
@@ -75,9 +88,9 @@ mod tests {
     fn find(names: &RoomNames, stored: u64, meanwhile: impl FnOnce()) -> u64 {
         let read = || {
             meanwhile();
-            Ok::<_, ()>(Some(RoomUid { slot: Slot(0), number: RoomNumber(stored) }))
+            Ok::<_, ()>(Some(NamedRoom { uid: RoomUid { slot: Slot(0), number: RoomNumber(stored) }, lives: None }))
         };
-        names.find(name(), read).unwrap().unwrap().number.0
+        names.find(name(), read).unwrap().unwrap().uid.number.0
     }
 
     #[test]

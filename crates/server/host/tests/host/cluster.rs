@@ -343,6 +343,8 @@ impl Cluster {
             rooms: AccessibleRooms::All,
             rights: Rights::admin(),
             expires: Timestamp(u64::MAX),
+            makers: Vec::new(),
+            issued_for: None,
         }
     }
 

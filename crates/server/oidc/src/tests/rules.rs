@@ -33,6 +33,8 @@ async fn first_matching_rule_decides_room_role_and_rights() {
         rooms: AccessibleRooms::One("red".parse().unwrap()),
         rights: Rights::from_scopes(&["queues.send"]).unwrap(),
         expires: Timestamp((NOW_SECONDS + 1) * 1000),
+        makers: Vec::new(),
+        issued_for: None,
     };
     let token = |tier: &str, team: Option<&str>| provider.token(json!({"groups": "bots", "tier": tier, "team": team}));
     assert_eq!(provider.verify(&token("gold", Some("red"))).await.unwrap(), expected);

@@ -329,16 +329,17 @@ fn message_retention(body: &[u8]) -> Decoded<MessageRetention> {
 }
 
 fn delete_room(body: &[u8]) -> Decoded<Operation> {
-    let (mut room, mut expected_etag) = (RoomUidFields::default(), None);
+    let (mut room, mut expected_etag, mut tokens_end) = (RoomUidFields::default(), None, None);
     for field in Fields::of(body) {
         match field? {
             (1, value) => room.slot = value.uint()?,
             (2, value) => room.number = value.uint()?,
             (3, value) => expected_etag = Some(value.uint()?),
+            (4, value) => tokens_end = Some(Timestamp(value.uint()?)),
             (number, _) => return Err(unknown("DeleteRoomOperation", number)),
         }
     }
-    Ok(Operation::DeleteRoom(DeleteRoom { room: room.uid()?, expected_etag }))
+    Ok(Operation::DeleteRoom(DeleteRoom { room: room.uid()?, expected_etag, tokens_end }))
 }
 
 fn decode_session_receiver(body: &[u8]) -> Decoded<Receiver> {

@@ -107,10 +107,13 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
                 kept.iter().for_each(|kept| retention(out, kept));
             });
         }
-        Operation::DeleteRoom(DeleteRoom { room: uid, expected_etag }) => nested(out, 12, expected, |out| {
-            room(out, *uid);
-            encode_optional_uint(out, 3, *expected_etag);
-        }),
+        Operation::DeleteRoom(DeleteRoom { room: uid, expected_etag, tokens_end }) => {
+            nested(out, 12, expected, |out| {
+                room(out, *uid);
+                encode_optional_uint(out, 3, *expected_etag);
+                encode_optional_uint(out, 4, tokens_end.map(|time| time.0));
+            })
+        }
         Operation::AttachSession(AttachSession { room: uid, session, owner, presented, issued, unacknowledged }) => {
             nested(out, 13, expected, |out| {
                 room(out, *uid);

@@ -10,6 +10,7 @@ mod files;
 mod outbox;
 mod output;
 mod room_keys;
+mod room_lives;
 mod secrets;
 
 use conclave_proto::internal::v1 as wire;
@@ -17,9 +18,9 @@ use conclave_proto::wire::{Fields, Malformed};
 use conclave_room::operation::{
     AddToEntry, AppendToStream, CancelItems, CancelJob, CloseStream, CreateDocument, CreateRoomKey, CreateUpload,
     CreateVersion, DeleteDocument, DeleteEntries, DeleteEntry, DeleteFile, DeleteQueue, DeleteSecret, DeleteStream,
-    DeleteUpload, DeleteVersion, FinishUpload, ImportRecords, KeepFileVersion, MoveFile, MoveItems, PurgeItems,
-    PutEntry, PutFile, PutSecret, RecordStreamEventCommand, RedeemInvite, RedriveItems, RenameDocument, RevokeRoomKey,
-    UpdateFileLimits, UpdateJob, UpdateOutbox, UpdateStateLimits, UploadPart,
+    DeleteUpload, DeleteVersion, FinishUpload, ForgetRoomLives, ImportRecords, KeepFileVersion, MoveFile, MoveItems,
+    PurgeItems, PutEntry, PutFile, PutSecret, RecordStreamEventCommand, RedeemInvite, RedriveItems, RenameDocument,
+    ResumeRoomLife, RevokeRoomKey, UpdateFileLimits, UpdateJob, UpdateOutbox, UpdateStateLimits, UploadPart,
 };
 use conclave_room::{ConsumerStreamEvent, Operation};
 use conclave_types::Revision;
@@ -100,6 +101,8 @@ rare_operations! {
     59 => CancelJob,
     90 => UpdateOutbox,
     120 => ImportRecords,
+    121 => ResumeRoomLife,
+    122 => ForgetRoomLives,
 }
 
 /// Decodes a message, and refuses it if it has an unknown field at any depth.

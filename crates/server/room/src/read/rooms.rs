@@ -9,7 +9,7 @@ use crate::keys::Keys;
 use crate::message::MessageLogSummary;
 use crate::room::{RoomHeader, RoomNameAndLabels, RoomState};
 use crate::state::load;
-use crate::{MessageRetention, SkippedRevisions, TableError, TableReads};
+use crate::{MessageRetention, RoomLives, SkippedRevisions, TableError, TableReads};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomRecord {
@@ -38,6 +38,26 @@ pub fn find_room(
 ) -> Result<Option<RoomUid>, TableError> {
     let number = load::<RoomNumber>(reads, &Keys::new(shard).directory(slot, project, name))?;
     Ok(number.map(|number| RoomUid { slot, number }))
+}
+
+/// Returns the deletions of the rooms that had this name, if there were any.
+pub fn room_lives(
+    reads: &(impl TableReads + ?Sized),
+    shard: ShardId,
+    project: &ProjectId,
+    name: &RoomName,
+) -> Result<Option<RoomLives>, TableError> {
+    load(reads, &Keys::new(shard).room_lives(project, name))
+}
+
+/// True if the shard knows of a deleted room of this project.
+pub fn has_room_lives(
+    reads: &(impl TableReads + ?Sized),
+    shard: ShardId,
+    project: &ProjectId,
+) -> Result<bool, TableError> {
+    let range = Keys::new(shard).room_lives_of_project(project);
+    Ok(reads.scan(&range.start, &range.end).next().transpose()?.is_some())
 }
 
 /// Returns a room with its metadata and annotations, even while the room is being deleted.

@@ -37,7 +37,7 @@ impl Apply for RedeemInvite {
             RoomKeyState::Active { invite_expire_time: Some(time), .. } if now < time => {
                 return Err(Refusal::InviteUsed.into());
             }
-            RoomKeyState::Active { .. } => return Err(Refusal::InviteNotFound.into()),
+            RoomKeyState::Active { .. } | RoomKeyState::Retired => return Err(Refusal::InviteNotFound.into()),
         };
         state.overlay.put(state.keys.room_key(room, number), key.encode());
         let revision = state.next_revision(room)?;

@@ -264,6 +264,7 @@ fn look(tables: &MemoryTables, keys: &Keys) -> Seen {
                 seen.former.insert(key);
             }
             8 => collect_removed_document_record(&mut seen, &key[3..], value),
+            0x0c => drop(crate::RoomLives::decode(value).unwrap()),
             class => panic!("unknown class {class}"),
         }
     }

@@ -20,6 +20,7 @@ pub(super) fn create_key_command(participant: &str, prefix: &str) -> CreateRoomK
         ttl_ms: None,
         replace: false,
         invite: None,
+        makers: Vec::new(),
     }
 }
 
@@ -33,7 +34,7 @@ fn redeem(number: u32) -> Operation {
 }
 
 fn revoke(number: u32) -> Operation {
-    RevokeRoomKey { room: ROOM, number: RoomKeyNumber(number) }.into()
+    RevokeRoomKey { room: ROOM, number: RoomKeyNumber(number), keep_made: false }.into()
 }
 
 /// Creates a key that the room must accept, and returns its number.
@@ -112,6 +113,37 @@ fn reusing_a_request_id_for_another_participant_or_invite_is_refused() {
     assert_eq!(shard.run(request("redeem", redeem(1))), issued(3, 1, false));
     let other = create(&mut shard, create_invite_command("bob"));
     assert_eq!(shard.run(request("redeem", redeem(other))), reused);
+}
+
+fn made_by(makers: &[&str]) -> CreateRoomKey {
+    let makers = makers.iter().map(ToString::to_string).collect();
+    CreateRoomKey { makers, scopes: vec!["admin".into()], ..create_key_command("bob", "rk_") }
+}
+
+#[test]
+fn revocation_deletes_the_keys_that_a_key_made_unless_it_keeps_them() {
+    let mut shard = Shard::with_room();
+    for makers in [&[][..], &["keys/1"], &["keys/1", "keys/2"], &["participants/ada"], &["keys/4"]] {
+        create(&mut shard, made_by(makers));
+    }
+    shard.run(revoke(1));
+    shard.run(Operation::from(RevokeRoomKey { room: ROOM, number: RoomKeyNumber(4), keep_made: true }));
+    assert_eq!((listed(&shard), state_of(&shard, 4)), (vec![5], Some(RoomKeyState::Retired)));
+    for gone in ["keys/1", "keys/4"] {
+        assert_eq!(shard.run(Operation::from(made_by(&[gone]))), Outcome::Refused(Refusal::InviteNotFound));
+    }
+}
+
+#[test]
+fn key_that_replaces_itself_keeps_its_makers_and_gains_none() {
+    for (level, replaced) in [(4, None), (5, Some(RoomKeyState::Retired))] {
+        let mut shard = Shard::with_room();
+        shard.level = conclave_types::FeatureLevel(level);
+        create(&mut shard, made_by(&[]));
+        create(&mut shard, CreateRoomKey { replace: true, ..made_by(&["participants/ada", "keys/1"]) });
+        let view = read::room_key(&shard.tables, SHARD, ROOM, RoomKeyNumber(2)).unwrap().unwrap();
+        assert_eq!((view.key.makers, state_of(&shard, 1)), (vec!["participants/ada".to_owned()], replaced));
+    }
 }
 
 #[test]

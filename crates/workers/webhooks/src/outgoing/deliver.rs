@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::post::{Answer, Format, Post};
-use super::{credentials, deliveries_prefix, events, meshagent};
+use super::{credentials, deliveries_prefix, events, makers, meshagent};
 
 pub const DELIVER: JobKind =
     JobKind { name: "webhook-delivery", concurrency: 2_048, timeout: Duration::from_secs(180) };
@@ -89,6 +89,12 @@ pub async fn attempt(attempt: Attempt, options: Arc<Options>) -> Result<Next> {
     // The record can have expired during a long outage.
     if delivery.revision != 0 && delivery.value.attempt_count != input.attempt_count {
         return Ok(Next::Done);
+    }
+    // A webhook of the whole project loses the events of each room in which its maker is revoked.
+    let (stored, room) = (&webhook.value, &input.event.room);
+    if edge.has_maker_ended(&job.project, &stored.makers, room, &stored.room_uid).await? {
+        let answer = Answer::unsent(&edge, &format!("the webhook is paused: {}", makers::PAUSE_REASON));
+        return store.commit(record(&input, delivery, &answer, None, edge.now_ms())).await.map(|_| Next::Done);
     }
     let was_paused = webhook.value.settings.as_ref().is_some_and(|settings| settings.paused);
     if !was_paused && let Some(later) = attempt.wait_for_rate(&input.event.room) {

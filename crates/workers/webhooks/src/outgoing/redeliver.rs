@@ -10,7 +10,7 @@ use prost::Message;
 
 use super::deliver::{FAILURE_RETENTION, Input};
 use super::service::{find, find_delivery, may_read};
-use super::{deliveries_prefix, events, open};
+use super::{deliveries_prefix, events, makers, open};
 
 /// So many deliveries with all their attempts fit one commit.
 const PAGE_SIZE: u32 = 10;
@@ -32,7 +32,7 @@ pub async fn one(ctx: ServiceContext, request: v1::RedeliverWebhookRequest) -> R
 pub async fn since(ctx: ServiceContext, request: v1::RecoverWebhookRequest) -> Result<v1::RecoverWebhookResponse> {
     let start_ms = ms_of(Some(request.start_time.unwrap_or_default()))
         .ok_or_else(|| invalid("start_time", "must be after 1970"))?;
-    let webhook = find(&ctx, &request.name).await?.value;
+    let webhook = makers::shown(&ctx, find(&ctx, &request.name).await?.value).await?;
     if webhook.settings.as_ref().is_some_and(|settings| settings.paused) {
         return Err(refusal(ApiError::new(ErrorReason::ConditionFailed, "the webhook is paused: resume it first")));
     }

@@ -10,7 +10,9 @@ use serde_json::{Map, Value};
 use uuid::Uuid;
 
 use super::post::{MAX_URL_BYTES, check_url};
-use super::{WEBHOOKS, credentials, deliveries_prefix, etag_of, events, open, redeliver, remove, room_call, with_etag};
+use super::{
+    WEBHOOKS, credentials, deliveries_prefix, etag_of, events, makers, open, redeliver, remove, room_call, with_etag,
+};
 use crate::SERVICE;
 use crate::secrets::{self, Form};
 
@@ -43,7 +45,7 @@ async fn create(ctx: ServiceContext, request: v1::CreateWebhookRequest) -> Resul
     check(&settings)?;
     let secret = secrets::choose(request.secret, secret_form(&settings))?;
     let room_uid = if room == ALL_ROOMS { String::new() } else { rooms::get(&ctx.actor(), room).await?.uid };
-    let webhook = Webhook {
+    let mut webhook = Webhook {
         name: request.name.clone(),
         uid: Uuid::new_v4().to_string(),
         room_uid,
@@ -54,6 +56,7 @@ async fn create(ctx: ServiceContext, request: v1::CreateWebhookRequest) -> Resul
         sends_authorization: credentials::check_authorization(&ctx, &request.authorization)?,
         ..Default::default()
     };
+    makers::record(&ctx, &mut webhook);
     let store = open(&ctx.edge, ctx.project());
     // The webhook of a deleted room gives way to one of the room that has its name now.
     if let Some(Versioned { value: former, .. }) = store.get(&webhook.name).await?
@@ -69,14 +72,18 @@ async fn create(ctx: ServiceContext, request: v1::CreateWebhookRequest) -> Resul
 }
 
 async fn get(ctx: ServiceContext, request: v1::GetWebhookRequest) -> Result<v1::GetWebhookResponse> {
-    Ok(v1::GetWebhookResponse { webhook: Some(with_etag(find(&ctx, &request.name).await?.value)) })
+    Ok(v1::GetWebhookResponse { webhook: Some(makers::shown(&ctx, find(&ctx, &request.name).await?.value).await?) })
 }
 
 async fn list(ctx: ServiceContext, request: v1::ListWebhooksRequest) -> Result<v1::ListWebhooksResponse> {
     let store = open(&ctx.edge, ctx.project());
     let (webhooks, next_page_token) = store.list(&request.parent, request.page_size, request.page_token).await?;
     let is_visible = rooms::visible_lives(&ctx, &last_path_segment(&request.parent)).await?;
-    let webhooks = webhooks.into_iter().filter(|webhook| is_visible(&webhook.room_uid)).map(with_etag).collect();
+    let visible: Vec<_> = webhooks.into_iter().filter(|webhook| is_visible(&webhook.room_uid)).collect();
+    let mut webhooks = Vec::new();
+    for webhook in visible {
+        webhooks.push(makers::shown(&ctx, webhook).await?);
+    }
     Ok(v1::ListWebhooksResponse { webhooks, next_page_token })
 }
 
@@ -90,6 +97,9 @@ async fn update(ctx: ServiceContext, request: v1::UpdateWebhookRequest) -> Resul
             ("meshagent", new.meshagent.is_some()),
         ]
     })?;
+    let found = find(&ctx, &request.name).await?;
+    let resumes = paths.contains(&"paused") && !new.paused;
+    let takes_over = resumes && makers::have_ended(&ctx.edge, ctx.project(), &found.value).await?;
     let change = |webhook: &mut Webhook, _: &mut Transaction| -> Result<()> {
         etag::check(&request.etag, &etag_of(webhook))?;
         let before = webhook.settings.clone().unwrap_or_default();
@@ -118,12 +128,15 @@ async fn update(ctx: ServiceContext, request: v1::UpdateWebhookRequest) -> Resul
         if !settings.paused {
             webhook.pause_reason.clear();
         }
+        if takes_over || settings.url != before.url || !webhook.makers_recorded {
+            makers::record(&ctx, webhook);
+        }
         credentials::plan_update(&ctx, webhook, &before.url, &request)
     };
     let store = open(&ctx.edge, ctx.project());
-    let webhook = store.change(&request.name, find(&ctx, &request.name).await?, &change).await?;
+    let webhook = store.change(&request.name, found, &change).await?;
     credentials::store(&store.room, &webhook, &request.secret, request.authorization.as_deref()).await?;
-    Ok(v1::UpdateWebhookResponse { webhook: Some(with_etag(webhook)) })
+    Ok(v1::UpdateWebhookResponse { webhook: Some(makers::shown(&ctx, webhook).await?) })
 }
 
 async fn delete(ctx: ServiceContext, request: v1::DeleteWebhookRequest) -> Result<v1::DeleteWebhookResponse> {

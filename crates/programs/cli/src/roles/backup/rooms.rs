@@ -147,6 +147,7 @@ pub async fn copy_one(source: &Edge, backup: &Manifest, room: &SavedRoom, to: Pl
         Box::pin(conclave_routes::restore(transfer)).await?;
         Box::pin(conclave_mail::restore(transfer)).await?;
         Box::pin(archives::identity(transfer)).await?;
+        Box::pin(archives::tokens(transfer)).await?;
     } else {
         note("under another name, the room gets no webhooks, routes, mailboxes or keys");
     }

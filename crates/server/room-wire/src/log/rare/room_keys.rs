@@ -22,6 +22,7 @@ impl Rare for CreateRoomKey {
             short: self.format.short,
             ttl_ms: self.ttl_ms,
             replace: self.replace,
+            makers: self.makers.clone(),
             invite: self
                 .invite
                 .clone()
@@ -38,6 +39,7 @@ impl Rare for CreateRoomKey {
             format: RoomKeyFormat { prefix: message.prefix, short: message.short },
             ttl_ms: message.ttl_ms,
             replace: message.replace,
+            makers: message.makers,
             invite: message.invite.map(|wire::InviteSettings { prefix, ttl_ms }| InviteSettings { prefix, ttl_ms }),
         })
     }
@@ -59,10 +61,19 @@ impl Rare for RevokeRoomKey {
     type Message = wire::RevokeRoomKeyOperation;
 
     fn to_message(&self) -> Self::Message {
-        Self::Message { slot: self.room.slot.0.into(), room: self.room.number.0, number: self.number.0 }
+        Self::Message {
+            slot: self.room.slot.0.into(),
+            room: self.room.number.0,
+            number: self.number.0,
+            keep_made: self.keep_made,
+        }
     }
 
     fn from_message(message: Self::Message) -> Decoded<Self> {
-        Ok(RevokeRoomKey { room: room_uid(message.slot, message.room)?, number: RoomKeyNumber(message.number) })
+        Ok(RevokeRoomKey {
+            room: room_uid(message.slot, message.room)?,
+            number: RoomKeyNumber(message.number),
+            keep_made: message.keep_made,
+        })
     }
 }

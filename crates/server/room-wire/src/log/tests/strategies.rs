@@ -104,8 +104,11 @@ fn any_room_operation() -> impl Strategy<Value = Operation> {
                 expected_etag
             })
         ),
-        (uid(), any::<Option<u64>>())
-            .prop_map(|(room, expected_etag)| Operation::DeleteRoom(DeleteRoom { room, expected_etag })),
+        (uid(), any::<[Option<u64>; 2]>()).prop_map(|(room, [expected_etag, end])| Operation::DeleteRoom(DeleteRoom {
+            room,
+            expected_etag,
+            tokens_end: end.map(Timestamp)
+        })),
         (uid(), session(), participant(), any::<[u64; 2]>(), any::<bool>()).prop_map(
             |(room, session, owner, numbers, unacknowledged)| Operation::AttachSession(AttachSession {
                 room,
@@ -377,10 +380,26 @@ fn any_room_key_operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
         (uid(), participant(), TEXT, vec(TEXT, 0..4), format, any::<(Option<u64>, bool)>(), option::of(invite))
             .prop_map(|(room, participant, role, scopes, format, (ttl_ms, replace), invite)| {
-                CreateRoomKey { room, participant, role, scopes, format, ttl_ms, replace, invite }.into()
+                CreateRoomKey {
+                    room,
+                    participant,
+                    role,
+                    scopes,
+                    format,
+                    ttl_ms,
+                    replace,
+                    invite,
+                    makers: vec!["keys/1".into()],
+                }
+                .into()
             }),
         (uid(), number()).prop_map(|(room, number)| RedeemInvite { room, number }.into()),
-        (uid(), number()).prop_map(|(room, number)| RevokeRoomKey { room, number }.into()),
+        (uid(), number(), any::<bool>()).prop_map(|(room, number, keep_made)| RevokeRoomKey {
+            room,
+            number,
+            keep_made
+        }
+        .into()),
     ]
 }
 

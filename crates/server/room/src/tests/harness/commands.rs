@@ -38,7 +38,7 @@ pub fn create_room(name: &str) -> Operation {
 }
 
 pub fn delete_room() -> Operation {
-    Operation::DeleteRoom(DeleteRoom { room: ROOM, expected_etag: None })
+    Operation::DeleteRoom(DeleteRoom { room: ROOM, expected_etag: None, tokens_end: None })
 }
 
 pub fn send(bodies: &[&str]) -> Operation {
