@@ -22,6 +22,7 @@ import {
     Table,
     TextField,
 } from "../../ui";
+import { KeepMade } from "./KeepMade";
 import { LIFETIMES, NO_END, lifetime, projectCli, projectName, useDraft, useIssued } from "./grants";
 
 type OnKey = (created: { key: string }) => void;
@@ -148,6 +149,7 @@ function CreateKey({ onKey }: { onKey: OnKey }) {
 
 function KeyMenu({ apiKey, onKey }: { apiKey: ApiKey; onKey: OnKey }) {
     const [hours, setHours] = useState("24");
+    const [keepMade, setKeepMade] = useState(false);
     const { name } = apiKey;
     const id = shortName(name);
     const shared = { scope: apiKey.operator ? "operator" : "project", disabled: apiKey.ended };
@@ -176,10 +178,13 @@ function KeyMenu({ apiKey, onKey }: { apiKey: ApiKey; onKey: OnKey }) {
                 icon={Ban}
                 {...shared}
                 done="Key revoked"
-                command={projectCli("keys revoke", id)}
-                run={() => raw.revokeApiKey({ name })}
+                onOpen={() => setKeepMade(false)}
+                command={projectCli("keys revoke", id, keepMade && "--keep-made")}
+                run={() => raw.revokeApiKey({ name, keepMade })}
                 loses={`“${titleOf(apiKey)}” and all tokens that it signed stop working for good.${name === caller.source ? " This signs you out." : ""}`}
-            />
+            >
+                <KeepMade maker={`apiKeys/${id}`} value={keepMade} onChange={setKeepMade} />
+            </Action>
         </Menu>
     );
 }

@@ -4,7 +4,7 @@ import { connect } from "conclave-client";
 import { Ban, Plus, ShieldCheck, Ticket, Undo2 } from "lucide-react";
 import { useState } from "react";
 
-import { type Time, address, caller, paths, piped, raw, shortName, useCall, useDebounced, useRead } from "../../data";
+import { type Time, address, caller, paths, piped, raw, shortName, useDebounced, usePages, useRead } from "../../data";
 import {
     Action,
     Ago,
@@ -21,6 +21,7 @@ import {
     TextField,
     Who,
 } from "../../ui";
+import { KeepMade } from "./KeepMade";
 import { LIFETIMES, POLLED, Scopes, ViewAs, projectCli, projectName, useDraft, useGrant, useIssued } from "./grants";
 
 interface Revocation {
@@ -66,9 +67,16 @@ const COLUMNS: Column<Revocation>[] = [
 ];
 
 export function Tokens() {
-    const read = useCall("listRevocations", { parent: projectName() }, POLLED);
-    const { participants = [], rooms = [], tokens = [] } = read.data ?? {};
-    const rows: Revocation[] = [...participants.map((participant) => ({ participant })), ...rooms, ...tokens];
+    const read = usePages(
+        "listRevocations",
+        { parent: projectName(), pageSize: 200 },
+        (page): Revocation[] => [
+            ...page.participants.map((participant) => ({ participant })),
+            ...page.rooms,
+            ...page.tokens,
+        ],
+        POLLED,
+    );
     const empty = (
         <Empty icon={ShieldCheck} title="Nothing is revoked" code={projectCli("participants revoke", "NAME")}>
             Tokens are signed, not stored, so only revoked ones are listed.
@@ -83,7 +91,7 @@ export function Tokens() {
                 <Table
                     label="Revocations"
                     read={read}
-                    rows={rows}
+                    rows={read.rows}
                     keyOf={(row) => `${row.room}/${row.participant}/${row.tokenId}`}
                     columns={COLUMNS}
                     empty={empty}
@@ -128,23 +136,26 @@ function CreateToken() {
 }
 
 function Revoke() {
-    const { draft, bind, reset } = useDraft({ kind: "Participant", text: "" });
+    const { draft, bind, reset } = useDraft({ kind: "Participant", text: "", keepMade: false });
+    const { keepMade } = draft;
+    const keep = keepMade && "--keep-made";
     const parent = projectName();
     const text = draft.text.trim();
     const isId = /^[0-9a-f]{32}$/.test(text);
     const ofParticipant = {
         loses: "All present and future tokens and room keys with this name stop working, until you restore it.",
-        command: projectCli("participants revoke", "--", text),
-        run: () => raw.revokeParticipant({ parent, participant: text }),
+        command: projectCli("participants revoke", keep, "--", text),
+        run: () => raw.revokeParticipant({ parent, participant: text, keepMade }),
     };
     const ofToken = {
         loses: "The token stops working, and its connections end.",
         command: isId
-            ? projectCli("token revoke", `--id=${text}`)
-            : piped(text, projectCli("token revoke", "--file=-")),
-        run: () => raw.revokeToken(isId ? { parent, tokenId: text } : { parent, token: text }),
+            ? projectCli("token revoke", `--id=${text}`, keep)
+            : piped(text, projectCli("token revoke", "--file=-", keep)),
+        run: () => raw.revokeToken({ parent, keepMade, ...(isId ? { tokenId: text } : { token: text }) }),
     };
     const isToken = draft.kind === "Token";
+    const maker = useDebounced(isToken ? (isId ? `tokens/${text}` : "") : text && `participants/${text}`);
     return (
         <Action
             label="Revoke…"
@@ -163,6 +174,7 @@ function Revoke() {
                 hint={text === caller.participant && "This is your own name."}
                 {...bind("text")}
             />
+            <KeepMade maker={maker} {...bind("keepMade")} />
         </Action>
     );
 }

@@ -2,6 +2,7 @@
 
 import type { Participant, RoomKey } from "conclave-client/api";
 import { Ban, KeyRound, Mail, Plus, UserPlus, Users } from "lucide-react";
+import { useState } from "react";
 
 import { can, cli, formatDateTime, formatNumber, paths, raw, shortName, usePages, useParam, useRoom } from "../../data";
 import {
@@ -19,6 +20,7 @@ import {
     Table,
     Who,
 } from "../../ui";
+import { KeepMade } from "../access/KeepMade";
 import { LIFETIMES, NO_END, POLLED, Scopes, useGrant, useIssued } from "../access/grants";
 
 const KEY_COLUMNS: Column<RoomKey>[] = [
@@ -27,7 +29,11 @@ const KEY_COLUMNS: Column<RoomKey>[] = [
         title: "Kind",
         width: 110,
         cell: (key) =>
-            key.inviteExpireTime ? (
+            key.ended ? (
+                <Badge tone="bad" icon={Ban} title="Its maker is revoked">
+                    Ended
+                </Badge>
+            ) : key.inviteExpireTime ? (
                 <Badge tone="warn" icon={Mail}>
                     Open invite
                 </Badge>
@@ -218,6 +224,7 @@ function CreateKey({ kind }: { kind: "Key" | "Invite" }) {
 
 function RevokeKey({ roomKey: { name, participant } }: { roomKey: RoomKey }) {
     const { room } = useRoom();
+    const [keepMade, setKeepMade] = useState(false);
     return (
         <Action
             label={`Revoke the key of ${participant}`}
@@ -229,8 +236,11 @@ function RevokeKey({ roomKey: { name, participant } }: { roomKey: RoomKey }) {
             scope="keys"
             done="Key revoked"
             loses="The key stops working for good, and its connections end."
-            command={cli("room", "keys", "revoke", room, shortName(name))}
-            run={() => raw.revokeRoomKey({ name })}
-        />
+            onOpen={() => setKeepMade(false)}
+            command={cli("room", "keys", "revoke", room, shortName(name), keepMade && "--keep-made")}
+            run={() => raw.revokeRoomKey({ name, keepMade })}
+        >
+            <KeepMade maker={can("project") ? name : ""} value={keepMade} onChange={setKeepMade} />
+        </Action>
     );
 }

@@ -22,6 +22,7 @@ const COLUMNS: Column<Webhook>[] = [
         cell: (row) => (
             <Named icon={WebhookIcon} name={shortName(row.name)}>
                 {isOfProject(row) && <Badge>Project</Badge>}
+                {!row.makersRecorded && <Badge tone="warn">No maker</Badge>}
             </Named>
         ),
     },
@@ -112,6 +113,7 @@ function WebhookPanel({ webhook, onClose, children }: { webhook: Webhook; onClos
                     Authorization: webhook.sendsAuthorization && "Sent, and never shown",
                     "Old secret ends": previousSecretExpireTime && formatDateTime(previousSecretExpireTime),
                     "Failing since": failingSinceTime && formatDateTime(failingSinceTime),
+                    Maker: !webhook.makersRecorded && "Not recorded: no revocation pauses it until you save it again",
                     Created: creation(webhook),
                 }}
             />
