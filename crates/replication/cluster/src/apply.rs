@@ -216,12 +216,10 @@ pub(crate) mod tests {
     use conclave_types::ReplicaId;
 
     use super::*;
-    use crate::built_in_keys;
     use crate::command::PlannedGroup;
     use crate::table::GroupState;
     use crate::table::Secret;
     use crate::table::tests::sample;
-    use crate::token_history::TokenHistory;
 
     pub(crate) fn bootstrap() -> Bootstrap {
         let table = sample();

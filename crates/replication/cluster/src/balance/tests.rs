@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use conclave_proto::internal::v1::ShardStatus;
+use conclave_proto::internal::v1::{GroupReport, ShardStatus};
 use conclave_types::{GroupId, ShardId};
 
 use super::decide::{MAX_MOVES, MAX_MOVES_PER_TARGET, TARGET_TIMEOUT};
@@ -222,14 +222,15 @@ fn leader_of_a_busy_shard_moves_only_after_high_load_for_a_whole_measuring_perio
     let settled = BTreeSet::from([1, 2, 3].map(node));
     let (mut meter, start) = (LoadMeter::default(), Instant::now());
     // Passes status reports to the load meter. In these reports, the two shards that the first host leads have each
-    // applied `entries` log entries since the start. The other shards have applied none.
+    // applied `entries` writes since the start. The other shards have applied none.
     let mut transfers_after = |seconds: u64, entries: u64| {
         let mut reports = model.reports();
         for (host, report) in &mut reports {
-            for status in &mut report.shards {
+            for mut status in std::mem::take(&mut report.shards) {
                 let leader = LEADER_OF_SHARD[status.shard as usize];
                 status.leading = *host == node(leader);
-                status.applied_index = Some(1_000_000 + if leader == 1 { entries } else { 0 });
+                let writes = 1_000_000 + if leader == 1 { entries } else { 0 };
+                report.groups.push(GroupReport { replica: Some(status), writes, ..Default::default() });
             }
         }
         let health = Health::new(&model.table, &reports);

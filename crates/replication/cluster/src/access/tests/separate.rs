@@ -1,7 +1,7 @@
 //! Tests access from feature level 5 on, where each project has its own space, and a change costs only its own size.
 
 use conclave_proto::internal::v1::{AccessChange, RoomRevocationRecord};
-use conclave_storage::{Engine, Family, KeyRange, MemoryEngine, WriteBatch};
+use conclave_storage::{Engine, EngineView, Family, KeyRange, MemoryEngine, WriteBatch};
 use conclave_types::limits::MAX_REVOCATION_BYTES;
 use proptest::prelude::*;
 use prost::Message;
@@ -13,7 +13,8 @@ fn table() -> ClusterTable {
 }
 
 fn with_leavers(count: usize, name_bytes: usize) -> ClusterTable {
-    let names = (0..count).map(|number| (Revocation::Participant(format!("{number:0name_bytes$}")), Timestamp(0)));
+    let name = |number: usize| format!("{number:08}{}", "x".repeat(name_bytes - 8));
+    let names = (0..count).map(|number| (Revocation::Participant(name(number)), Timestamp(0)));
     let mut table = table();
     table.access.projects.insert(demo(), with_revocations(names));
     table

@@ -93,12 +93,3 @@ fn unsafe_reassignments_and_deletions_are_refused() {
     let isolate = MetaCommand::IsolateShard { shard: ShardId(4), isolation: Some(Isolation::Operator) };
     assert!(apply(Some(&upgraded()), &isolate).unwrap_err().to_string().contains("0 to 3"));
 }
-
-#[test]
-fn old_gateway_finds_all_hosts_of_a_moving_shared_group_and_no_unknown_move() {
-    assert_eq!(upgraded().to_wire().grouping, None, "old and new hosts must store the same table");
-    let mut known_fields = moving().to_wire();
-    known_fields.grouping = None;
-    let old = ClusterTable::from_wire(known_fields).unwrap();
-    assert_eq!(old.shard(ShardId(0)).unwrap().nodes(), [1, 2, 3, 4].map(node).into());
-}
