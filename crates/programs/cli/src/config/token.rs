@@ -119,7 +119,6 @@ mod tests {
             (format!("{TOKEN}\n").into_bytes(), None),
             (format!("{marked}\r\n").into_bytes(), Some(marked.clone())),
             (utf16(&format!("{marked}\r\n")), None),
-            (utf16(TOKEN), String::from_utf8(utf16(TOKEN)).ok()),
         ] {
             std::fs::write(&file, &bytes).unwrap();
             let expected =

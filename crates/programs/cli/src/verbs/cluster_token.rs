@@ -28,10 +28,7 @@ pub async fn run(command: ClusterTokenCommand) -> Result<()> {
     let now = SystemClock::new().wall();
     let revision = match command {
         Status(_) => before.revision,
-        Switch(_) => {
-            let token = Box::pin(form_in_force(&client, &before, arguments.operator.token()?.forms())).await?;
-            Box::pin(switch(&client, &before, token, now)).await?
-        }
+        Switch(_) => Box::pin(switch(&client, &before, now)).await?,
         RevokeOld { yes, .. } => {
             let first_valid = before.token_history.generation();
             ensure!(

@@ -29,8 +29,7 @@ pub struct Connection {
 
 impl Connection {
     pub async fn open(flags: &OperatorFlags, objects: Option<Objects>) -> Result<Connection> {
-        Connection::to(flags.hosts()?.iter().map(Address::to_string).collect(), flags.meta_client()?, objects)
-            .await
+        Connection::to(flags.hosts()?.iter().map(Address::to_string).collect(), flags.meta_client()?, objects).await
     }
 
     pub async fn to(hosts: Vec<String>, client: MetaClient, objects: Option<Objects>) -> Result<Connection> {
