@@ -49,11 +49,12 @@ async fn room_key_lookup_reflects_redeemed_invites_expiry_revocation_and_room_de
         scopes: vec!["sync=notes/*".into()],
         ..Default::default()
     };
+    let absent = RoomKeyGrant { has_ended_its_made: true, ..Default::default() };
     let mut expected = [
         RoomKeyGrant { awaits_invite: true, invite_expires_ms, ..bob.clone() },
         RoomKeyGrant::default(),
         RoomKeyGrant { expires_ms, ..bob },
-        RoomKeyGrant::default(),
+        absent.clone(),
     ];
     assert_eq!(grants, expected);
 
@@ -63,7 +64,7 @@ async fn room_key_lookup_reflects_redeemed_invites_expiry_revocation_and_room_de
     assert_eq!(look_up(&gateway, &wanted).await.unwrap(), expected);
 
     ada.call(revoke(&key.name)).await.unwrap();
-    assert_eq!(look_up(&gateway, &[expiring]).await.unwrap(), [RoomKeyGrant::default()]);
+    assert_eq!(look_up(&gateway, &[expiring]).await.unwrap(), [absent]);
     ada.delete_room("lab").await.unwrap();
     ada.create_room("lab").await.unwrap();
     assert_eq!(look_up(&gateway, &[invited]).await.unwrap(), [RoomKeyGrant::default()]);
