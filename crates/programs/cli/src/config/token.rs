@@ -3,7 +3,7 @@
 //! Invisible characters around a token, such as a byte order mark or a line end, are not part of it. But versions up to
 //! 0.2.0 kept them, and a cluster's keys and secrets derive from the exact bytes with which it was founded. A token with
 //! such characters therefore has two forms. A data folder or a backup opens with the form that it was created with.
-//! `conclave cluster-token switch` accepts both, and everything else uses the trimmed form.
+//! `conclave cluster-token` accepts both, and everything else uses the trimmed form.
 
 use std::path::Path;
 use std::str::FromStr;

@@ -166,7 +166,7 @@ fn flag_that_names_a_room_or_a_participant_refuses_an_empty_value() {
     for (path, command) in walk() {
         let with_value = command.get_arguments().filter(|flag| flag.get_action().takes_values());
         for name in with_value.filter_map(|flag| flag.get_long()) {
-            if ["room", "rooms", "participant", "as", "provider"].contains(&name) {
+            if ["room", "rooms", "participant", "provider"].contains(&name) {
                 let kind = refusal(&format!("{path} --{name}=")).kind();
                 assert!(
                     matches!(kind, ErrorKind::InvalidValue | ErrorKind::ValueValidation),

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_cluster::access::is_revoked_or_expired;
-use conclave_cluster::{ClusterTable, ClusterToken, MetaCommand, TableRevision};
+use conclave_cluster::{ClusterTable, MetaCommand, TableRevision};
 use conclave_proto::time::timestamp;
 use conclave_types::{Clock, Timestamp};
 use serde_json::json;
 
 use super::access_output::{self, time};
 use super::node::propose;
-use super::operator::{OperatorClient, start_operator_client, table};
-use crate::flags::Output;
+use super::operator::{OperatorClient, table};
 use crate::flags::cluster_token::ClusterTokenCommand::{self, RevokeOld, Status, Switch};
+use crate::flags::{OperatorFlags, Output};
 use crate::system_clock::SystemClock;
 
 /// Time in which a host must have learnt of a committed change.
@@ -23,7 +23,7 @@ const ASK_INTERVAL: Duration = Duration::from_millis(50);
 
 pub async fn run(command: ClusterTokenCommand) -> Result<()> {
     let (Status(arguments) | Switch(arguments) | RevokeOld { arguments, .. }) = &command;
-    let client = start_operator_client(&arguments.operator)?;
+    let client = Box::pin(start_client(&arguments.operator)).await?;
     let before = table(&client).await?;
     let now = SystemClock::new().wall();
     let revision = match command {
@@ -47,32 +47,23 @@ pub async fn run(command: ClusterTokenCommand) -> Result<()> {
     print_status(arguments.output, &after.unwrap_or(before), now)
 }
 
-/// Returns the form of the token, with or without invisible characters, that the cluster was founded with. The change
-/// stores the key of that form, and stored secrets open with no other.
-async fn form_in_force(
-    client: &OperatorClient,
-    table: &ClusterTable,
-    forms: Vec<ClusterToken>,
-) -> Result<ClusterToken> {
-    if let [only] = forms.as_slice() {
-        return Ok(only.clone());
-    }
-    let host = &table.nodes_not_removed().next().context("the cluster has no host")?.address;
-    for form in forms {
-        // Together with the next token, a host accepts either form.
-        if client.meta_client().with_token(form.clone().with_next(None)).host_status(host).await.is_ok() {
-            return Ok(form);
+/// Starts a client with that form of the token, with or without invisible characters, that the cluster was founded
+/// with. A switch stores the key of the client's form, and stored secrets open with no other.
+async fn start_client(flags: &OperatorFlags) -> Result<OperatorClient> {
+    let meta_client = flags.meta_client()?;
+    if let [_, literal] = flags.token()?.forms().as_slice() {
+        let alone = meta_client.with_token(literal.clone().with_next(None));
+        for host in flags.hosts()? {
+            if alone.host_status(&host.to_string()).await.is_ok() {
+                return OperatorClient::start(flags, meta_client.with_token(literal.clone()));
+            }
         }
     }
-    anyhow::bail!("nothing was changed: {host} does not answer, or does not accept the present cluster token")
+    OperatorClient::start(flags, meta_client)
 }
 
-async fn switch(
-    client: &OperatorClient,
-    table: &ClusterTable,
-    token: ClusterToken,
-    now: Timestamp,
-) -> Result<TableRevision> {
+async fn switch(client: &OperatorClient, table: &ClusterTable, now: Timestamp) -> Result<TableRevision> {
+    let token = client.meta_client().cluster_token().clone();
     let missing = "give the new token with --next-token-file; it must differ from the cluster token";
     let (next, change) = token.next_token().zip(token.change(table, now)).context(missing)?;
     let with_next = client.meta_client().with_token(next);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use conclave_cluster::table_client::ForeignHost;
-use conclave_cluster::{ClusterTable, LeaderHints, MetaClientError, TableClient};
+use conclave_cluster::{ClusterTable, LeaderHints, MetaClient, MetaClientError, TableClient};
 use futures::future::join_all;
 
 use crate::config::Address;
@@ -48,9 +48,15 @@ impl Deref for OperatorClient {
     }
 }
 
+impl OperatorClient {
+    pub(super) fn start(flags: &OperatorFlags, meta_client: MetaClient) -> Result<OperatorClient> {
+        let hosts: Vec<String> = flags.hosts()?.iter().map(Address::to_string).collect();
+        Ok(OperatorClient { client: TableClient::start_with_meta_client(hosts.clone(), meta_client), hosts })
+    }
+}
+
 pub(super) fn start_operator_client(flags: &OperatorFlags) -> Result<OperatorClient> {
-    let hosts: Vec<String> = flags.hosts()?.iter().map(Address::to_string).collect();
-    Ok(OperatorClient { client: TableClient::start_with_meta_client(hosts.clone(), flags.meta_client()?), hosts })
+    OperatorClient::start(flags, flags.meta_client()?)
 }
 
 /// Waits for the table of the cluster that most hosts belong to, and names the other hosts on standard error.
