@@ -36,6 +36,7 @@ async fn data_follows_a_renamed_room(fixture: &Fixture, api: &Web) -> Result<()>
     let native = fixture.client.call(GetRoomRequest { name: "rooms/draft".into(), ..Default::default() }).await?;
     assert_eq!(native.room.unwrap_or_default().annotations["meshagent.name"], "final");
 
+    let dated = api.call("POST", "/rooms/final/connect", &json!({})).await?;
     api.call("PUT", &path, &json!({"enabled": false})).await?;
     refused(api, "POST /rooms/final/connect", json!({}), 423, "disabled").await?;
     assert!(join(fixture, "final", "final").await.is_err());
@@ -44,6 +45,8 @@ async fn data_follows_a_renamed_room(fixture: &Fixture, api: &Web) -> Result<()>
     for name in ["draft", "final", "Final 2"] {
         assert_ne!(create(api, name).await?, path);
     }
+    let former = Box::pin(Socket::join(&fixture.cluster.address(), "final", &text(&dated["jwt"])?)).await;
+    assert!(former.is_err(), "a token for the deleted room opens the next room of its name");
     refused(api, &format!("DELETE {path}"), Value::Null, 404, "not found").await
 }
 

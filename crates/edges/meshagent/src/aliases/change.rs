@@ -52,7 +52,7 @@ impl Directory {
         } else {
             Box::pin(self.move_away(room, name, &home)).await?
         };
-        self.release(old_alias).await;
+        Box::pin(self.give_up(old_alias)).await?;
         Ok(updated)
     }
 
@@ -60,7 +60,22 @@ impl Directory {
     pub async fn delete(&self, room: Room) -> Result<(), ClientError> {
         let alias = self.alias_to_release(&room).await?;
         Box::pin(self.0.call(DeleteRoomRequest { name: room.name, etag: room.etag, ..Default::default() })).await?;
-        self.release(alias).await;
+        Box::pin(self.give_up(alias)).await
+    }
+
+    /// Frees the name that a room had through an alias, and ends the name's tokens, which must not open its next room.
+    async fn give_up(&self, alias: Option<(String, u64)>) -> Result<(), ClientError> {
+        let Some((home, revision)) = alias else { return Ok(()) };
+        // Tokens end with the deletion of the room that they name, which is the home.
+        let request = CreateRoomRequest { name: format!("rooms/{home}"), ..Default::default() };
+        match Box::pin(self.0.call(request)).await {
+            Ok(created) => {
+                let Room { name, etag, .. } = created.room.unwrap_or_default();
+                Box::pin(self.0.call(DeleteRoomRequest { name, etag, ..Default::default() })).await?;
+            }
+            Err(error) => tracing::warn!(%error, room = home, "the tokens for a room's former name were not ended"),
+        }
+        self.release(&home, revision).await;
         Ok(())
     }
 
@@ -79,7 +94,7 @@ impl Directory {
         // After any other error, this request or a repetition of it may have renamed the room.
         let is_refused = |error: &ClientError| matches!(error.code, Code::AlreadyExists | Code::InvalidArgument);
         if present.is_none() && renamed.as_ref().is_err_and(is_refused) {
-            self.release(Some((key, revision))).await;
+            self.release(home, revision).await;
         }
         renamed
     }
@@ -102,18 +117,16 @@ impl Directory {
         Ok(self.target(&alias.value).await?.is_some_and(|room| is_new || name_of(&room) == name))
     }
 
-    /// Returns the key and the revision of the room's alias, if it has one.
+    /// Returns the home and the revision of the room's alias, if it has one.
     async fn alias_to_release(&self, room: &Room) -> Result<Option<(String, u64)>, ClientError> {
         let Some(Ok(home)) = room.annotations.get(NAME_ANNOTATION).map(|name| home_of(name)) else { return Ok(None) };
         let alias = self.alias(&home).await?.filter(|alias| alias.value.uid == room.uid);
-        Ok(alias.map(|alias| (alias_key(&home), alias.revision)))
+        Ok(alias.map(|alias| (home, alias.revision)))
     }
 
     /// Removes an alias that no longer counts. One that stays behind is replaced by the next claim of its name.
-    async fn release(&self, alias: Option<(String, u64)>) {
-        if let Some((key, revision)) = alias
-            && let Err(error) = self.records().delete(&key, revision).await
-        {
+    async fn release(&self, home: &str, revision: u64) {
+        if let Err(error) = self.records().delete(&alias_key(home), revision).await {
             tracing::debug!(%error, "alias was not removed");
         }
     }
