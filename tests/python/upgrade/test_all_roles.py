@@ -61,7 +61,7 @@ class Load:
             while not self.stopping.wait(0.05):
                 getattr(self, kind)(room, self.done[room, kind])
                 self.done[room, kind] += 1
-        except Exception as failure:
+        except Exception as failure:  # noqa: BLE001 - every failure is reported at the end
             self.failures.append(failure)
 
     def go_on(self, after):
