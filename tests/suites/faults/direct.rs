@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use conclave_auth::{AccessibleRooms, CLAIMS_HEADER, Claims, Rights, Role, sign_claims};
 use conclave_proto::v1::{GetRoomRequest, GetRoomResponse};
 use conclave_tests::cluster::Cluster;
