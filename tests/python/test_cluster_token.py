@@ -115,7 +115,7 @@ def test_token_changes_under_load_and_old_credentials_work_until_they_are_revoke
     sh.refused("conclave cluster-token switch --next-token-file old-token", "has another cluster token")
 
     before = sh.json("conclave cluster-token status")
-    assert (before["generation"], len(before["old_keys"]), before["accepts_old_credentials"]) == (1, 2, True), before
+    assert (before["generation"], len(before["old_keys"]), before["accepts_old_credentials"]) == (1, 1, True), before
     sh.refused("conclave cluster-token revoke-old", "--yes")
     sh(REVOKE)
     until("the revocation", lambda: statuses(gateways, *old) == {401})

@@ -67,6 +67,9 @@ fn resident_bytes(process: u32) -> Result<u64> {
 impl Fixture {
     pub async fn prepare(cluster: &Cluster) -> Result<Fixture> {
         let client = cluster.client_with_room("admin", "here").await?;
+        let api_key = cluster.run_as_operator(&["keys", "create", "--address", &cluster.address()]).await?;
+        let (kid, secret) = api_key.trim().trim_start_matches("ck_").split_once('_').context("an API key")?;
+        let key = TokenKey { kid: kid.into(), project: "default".parse()?, secret: secret.as_bytes().into() };
         cluster.client_with_room("admin", "elsewhere").await?;
         let items = vec![NewItem { body: "kept".into(), ..Default::default() }];
         client.send_items(SendItemsRequest { parent: QUEUE.into(), items, ..Default::default() }).await?;
@@ -74,8 +77,6 @@ impl Fixture {
             client.push_update(push(document, updates::letter(8))).await?;
         }
 
-        let table = cluster.table().await?;
-        let key = conclave_tests::cluster::signing_key(&table)?;
         let raw = RawClient::connect(&cluster.address()).await?;
         let admin = raw.with_token(&token(&key, "admin", AccessibleRooms::All, Rights::admin())?)?;
         let host_address = cluster.host_address(0).to_owned();
