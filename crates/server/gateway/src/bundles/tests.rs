@@ -4,7 +4,6 @@ use futures::FutureExt;
 use futures::future::join_all;
 use http_body_util::BodyExt;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use tonic::Status;
 
 use super::*;
 use crate::frames::prefixed;
