@@ -5,14 +5,16 @@
 page_access() {
     example 1
     example 2
-    example 4
     example 5
     example 6
-    example 7 NUMBER '"$(field ".[0].number" room keys list lab)"'
+    example 7
     example 8
+    example 9 NUMBER '"$(field ".[0].number" room keys list lab)"'
+    example 10
     conclave token inspect --token "$GUEST_KEY" | grep guest
     example 3 KEY_ID "$(field '.[0].id' keys list --project shop)"
     eventually conclave rooms list --token "$NEW_KEY"
+    example 4
     prints ada bot
 }
 
