@@ -15,10 +15,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::fan_out::{Debt, Deliveries, MIN_CHARGED_BATCHES};
 use crate::lane::Lane;
-use crate::window::Tenancy;
+use crate::window::{LARGE_BYTES, Tenancy};
 
-/// Fixed cost of a request. Replicating this many bytes takes about as much CPU as a small write in its own log entry.
-const REQUEST_BYTES: usize = 4 << 10;
 /// Time for which the process counts as shared after consecutive requests from different projects.
 const SHARED_FOR: Duration = Duration::from_secs(10);
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
@@ -71,6 +69,7 @@ pub struct Ticket {
     admission: Arc<Admission>,
     host: Option<NodeUuid>,
     id: u64,
+    is_large: bool,
     wait: Option<Wait>,
     answer: Option<Answer>,
 }
@@ -97,10 +96,10 @@ impl Admission {
         state.last_id += 1;
         let id = state.last_id;
         let tenancy = state.tenancy(now);
-        let lane =
-            state.change_lane(flow.host, now, |lane| lane.enqueue(id, flow, REQUEST_BYTES + bytes, tenancy, now));
+        let lane = state.change_lane(flow.host, now, |lane| lane.enqueue(id, flow, bytes, tenancy, now));
+        let is_large = bytes + lane.answer_bytes(flow) > LARGE_BYTES;
         let wait = lane.watch(id).map(|admitted| Wait { admitted, since: now, next_sweep: now + SWEEP_INTERVAL });
-        Ticket { admission: self.clone(), host: flow.host, id, wait, answer: None }
+        Ticket { admission: self.clone(), host: flow.host, id, is_large, wait, answer: None }
     }
 
     /// Queues a request of `bytes`, and waits for its turn.
@@ -144,6 +143,10 @@ impl Admission {
         state.debts.entry(flow.project.clone()).or_insert_with(|| Debt::new(now)).add(&flow.room, deliveries, now)
     }
 
+    pub fn tenancy(&self) -> Tenancy {
+        self.state.lock().tenancy(Instant::now())
+    }
+
     /// True if a further request would wait too long. Never true for a project that is alone.
     pub(crate) fn is_congested(&self, flow: &Flow) -> bool {
         let now = Instant::now();
@@ -168,6 +171,11 @@ impl Ticket {
     /// True if the request was not admitted at once, until [`Self::turn`] has returned.
     pub fn is_waiting(&self) -> bool {
         self.wait.is_some()
+    }
+
+    /// True if the request and its expected answer together exceed [`LARGE_BYTES`].
+    pub fn is_large(&self) -> bool {
+        self.is_large
     }
 
     /// Waits until the request is admitted. Dropping the future keeps the request's position.

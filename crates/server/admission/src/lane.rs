@@ -14,11 +14,15 @@ use conclave_types::{ProjectId, RoomName};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::shares::{Backlog, Shares};
+use crate::shares::{Backlog, Share, Shares};
 use crate::slow_host::AnswerPace;
-use crate::window::{Tenancy, Window};
+use crate::window::{LARGE_BYTES, PLACE_BYTES, SMALL_PLACES, Tenancy, Window};
 use crate::{Answer, Flow};
 
+/// Fixed cost of a request. Replicating this many bytes takes about as much CPU as a small write in its own log entry.
+const REQUEST_BYTES: usize = 4 << 10;
+/// Number of waiting projects among which a request that fits is sought, so that small ones pass another's bulk.
+const PROJECTS_TRIED: usize = 8;
 /// Time after which a request stops counting as in flight. It probably waits for an election or a stalled client.
 const OVERDUE_AFTER: Duration = Duration::from_secs(1);
 /// Time after which a request does not even count against a [slow host](crate::slow_host).
@@ -31,6 +35,8 @@ pub struct Lane {
     projects: Shares<ProjectId, Project>,
     requests: BTreeMap<u64, Request>,
     in_flight: usize,
+    /// The places that the small requests in flight take.
+    places: usize,
     pace: AnswerPace,
     /// Number of requests that are in flight or overdue.
     unanswered: usize,
@@ -47,6 +53,8 @@ struct Project {
 struct Request {
     flow: Flow,
     cost: usize,
+    /// Zero unless the request is in flight, and was small when it was admitted.
+    places: usize,
     /// Time of arrival while the request waits, and time of admission afterwards.
     since: Instant,
     state: State,
@@ -67,6 +75,7 @@ impl Lane {
             projects: Shares::default(),
             requests: BTreeMap::new(),
             in_flight: 0,
+            places: 0,
             pace: AnswerPace::new(now),
             unanswered: 0,
         }
@@ -80,6 +89,11 @@ impl Lane {
         Some(&self.requests.get(&id)?.flow)
     }
 
+    /// Returns the expected size of an answer to the flow's project.
+    pub fn answer_bytes(&self, flow: &Flow) -> usize {
+        self.projects.get(&flow.project).map_or(0, |project| project.backlog.answer_bytes)
+    }
+
     pub fn count_waiting(&self) -> usize {
         self.requests.values().filter(|request| matches!(request.state, State::Waiting(_))).count()
     }
@@ -90,18 +104,24 @@ impl Lane {
         Some(self.requests.get(room.backlog.first()?)?.since)
     }
 
-    /// Admits a request at once if none waits and the window has space for any room. Queues it otherwise.
-    pub fn enqueue(&mut self, id: u64, flow: &Flow, cost: usize, tenancy: Tenancy, now: Instant) {
-        if self.projects.first().is_none()
-            && self.pace.allows_more(self.unanswered, now)
-            && self.in_flight < part_for_busy_rooms(self.window.bytes(tenancy, now))
-        {
-            let cost = cost + self.projects.get(&flow.project).map_or(0, |project| project.backlog.answer_bytes);
-            self.requests.insert(id, Request { flow: flow.clone(), cost, since: now, state: State::InFlight });
-            self.unanswered += 1;
-            return self.account(flow, cost.cast_signed(), |_| {});
+    /// Admits a request at once if none waits and the lane has space for any room. Queues it otherwise.
+    pub fn enqueue(&mut self, id: u64, flow: &Flow, bytes: usize, tenancy: Tenancy, now: Instant) {
+        let cost = REQUEST_BYTES + bytes;
+        if self.projects.first().is_none() && self.pace.allows_more(self.unanswered, now) {
+            let cost = cost + self.answer_bytes(flow);
+            let places = places_of(cost);
+            if (places > 0 && self.places < SMALL_PLACES)
+                || self.in_flight < part_for_busy_rooms(self.window.bytes(tenancy, now))
+            {
+                self.requests
+                    .insert(id, Request { flow: flow.clone(), cost, places, since: now, state: State::InFlight });
+                self.unanswered += 1;
+                self.places += places;
+                return self.account(flow, cost.cast_signed(), |_| {});
+            }
         }
-        self.requests.insert(id, Request { flow: flow.clone(), cost, since: now, state: State::Waiting(None) });
+        self.requests
+            .insert(id, Request { flow: flow.clone(), cost, places: 0, since: now, state: State::Waiting(None) });
         self.account(flow, 0, |waiting| _ = waiting.insert(id));
     }
 
@@ -118,6 +138,8 @@ impl Lane {
         while let Some((id, answer_bytes)) = self.next(tenancy, now) {
             let request = self.requests.get_mut(&id).expect("a waiting id has a request");
             request.cost += answer_bytes;
+            request.places = places_of(request.cost);
+            self.places += request.places;
             request.since = now;
             request.state = State::InFlight;
             self.unanswered += 1;
@@ -130,6 +152,10 @@ impl Lane {
     pub fn charge(&mut self, id: u64, cost: usize) {
         if let Some(request @ Request { state: State::InFlight, .. }) = self.requests.get_mut(&id) {
             request.cost += cost;
+            if request.places > 0 {
+                request.places += cost / PLACE_BYTES;
+                self.places += cost / PLACE_BYTES;
+            }
             let flow = request.flow.clone();
             self.account(&flow, cost.cast_signed(), |_| {});
         }
@@ -144,7 +170,8 @@ impl Lane {
 
     /// Removes a request in any state. Only an answered request says something about the host's speed.
     pub fn remove(&mut self, id: u64, answer: Option<Answer>, now: Instant) {
-        let Some(Request { flow, cost, since, state }) = self.requests.remove(&id) else { return };
+        let Some(Request { flow, cost, places, since, state }) = self.requests.remove(&id) else { return };
+        self.places -= places;
         self.unanswered -= usize::from(matches!(state, State::InFlight | State::Overdue));
         let counted = if matches!(state, State::InFlight) { cost } else { 0 };
         self.account(&flow, -counted.cast_signed(), |waiting| _ = waiting.remove(&id));
@@ -166,6 +193,7 @@ impl Lane {
         for request in self.requests.values_mut() {
             if matches!(request.state, State::InFlight) && now - request.since >= OVERDUE_AFTER {
                 request.state = State::Overdue;
+                self.places -= std::mem::take(&mut request.places);
                 overdue.push((request.flow.clone(), request.cost));
             } else if matches!(request.state, State::Overdue) && now - request.since >= STALLED_AFTER {
                 request.state = State::Stalled;
@@ -180,16 +208,25 @@ impl Lane {
 
     /// Returns the request to admit now, if any, and the expected size of its answer.
     fn next(&self, tenancy: Tenancy, now: Instant) -> Option<(u64, usize)> {
-        let (_, project) = self.projects.first()?;
-        let (_, room) = project.backlog.rooms.first()?;
-        if project.in_flight > 0 && !self.pace.allows_more(self.unanswered, now) {
-            return None;
-        }
+        self.projects.in_order().take(PROJECTS_TRIED).enumerate().find_map(|(rank, project)| {
+            let (_, room) = project.backlog.rooms.first()?;
+            if project.in_flight > 0 && !self.pace.allows_more(self.unanswered, now) {
+                return None;
+            }
+            let (id, answer_bytes) = (*room.backlog.first()?, project.backlog.answer_bytes);
+            // A further third is for rooms with nothing in flight, like the last quarter of the window.
+            let places = if room.in_flight == 0 { SMALL_PLACES / 3 * 4 } else { SMALL_PLACES };
+            let has_place = self.places < places && places_of(self.requests[&id].cost + answer_bytes) > 0;
+            let fits = has_place || (rank == 0 && self.fits_window(project, room.in_flight, tenancy, now));
+            fits.then_some((id, answer_bytes))
+        })
+    }
+
+    fn fits_window(&self, project: &Share<Project>, room_in_flight: usize, tenancy: Tenancy, now: Instant) -> bool {
         let has_competitor = tenancy == Tenancy::Shared || project.backlog.rooms.count() > 1;
         let window = self.window.bytes(tenancy, now);
-        let window = if room.in_flight == 0 { window } else { part_for_busy_rooms(window) };
-        let fits = self.in_flight < window || project.in_flight * self.projects.count() < window;
-        (fits || !has_competitor).then_some((*room.backlog.first()?, project.backlog.answer_bytes))
+        let window = if room_in_flight == 0 { window } else { part_for_busy_rooms(window) };
+        !has_competitor || self.in_flight < window || project.in_flight * self.projects.count() < window
     }
 
     /// Adds `cost` to what the lane, the project and the room have in flight, and changes the room's waiting requests.
@@ -203,6 +240,12 @@ impl Lane {
             });
         });
     }
+}
+
+/// Returns the number of places that a request of `cost` takes, which is zero for a large one.
+fn places_of(cost: usize) -> usize {
+    let bytes = cost - REQUEST_BYTES;
+    if bytes > LARGE_BYTES { 0 } else { bytes.div_ceil(PLACE_BYTES).max(1) }
 }
 
 /// The last quarter is for rooms with nothing in flight, so that a stalled shard cannot fill the window.

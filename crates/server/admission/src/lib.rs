@@ -7,7 +7,6 @@
 mod admission;
 mod fan_out;
 mod lane;
-mod places;
 mod session;
 mod shares;
 mod slow_host;
@@ -16,6 +15,7 @@ mod tests;
 mod window;
 
 pub use admission::{Admission, Answer, Flow, Ticket};
+pub use conclave_budget::{Budget, Exceeded, Held, Share, Turn, Turns};
 pub use fan_out::{Deliveries, MIN_CHARGED_BATCHES};
-pub use places::{Place, Places};
 pub use session::SessionTickets;
+pub use window::{LARGE_BYTES, Tenancy};

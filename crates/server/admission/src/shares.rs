@@ -49,6 +49,11 @@ impl<K: Hash + Eq + Clone, B: Backlog> Shares<K, B> {
         self.shares.get_key_value(self.order.first_key_value()?.1)
     }
 
+    /// Returns the competitors with a backlog, from the one that has the least in flight.
+    pub fn in_order(&self) -> impl Iterator<Item = &Share<B>> {
+        self.order.values().map(|key| &self.shares[key])
+    }
+
     /// Changes a competitor's share, which is created if necessary, and moves the competitor to its new rank.
     pub fn update<T>(&mut self, key: &K, change: impl FnOnce(&mut Share<B>) -> T) -> T {
         let share = self.shares.entry(key.clone()).or_default();

@@ -166,15 +166,6 @@ async fn batch_of_a_session_counts_until_its_last_prompt_reply() {
     assert!(!is_full());
 }
 
-#[test]
-fn project_that_has_all_places_leaves_others_their_share() {
-    let places = Places::new(8);
-    let take_all = |project: &str| std::iter::from_fn(|| places.take(&project.parse().unwrap())).collect::<Vec<_>>();
-    let taken = ["a", "b", "a"].map(take_all);
-    assert_eq!(taken.map(|places| places.len()), [8, 4, 0]);
-    assert_eq!(take_all("b").len(), 8);
-}
-
 #[tokio::test(start_paused = true)]
 async fn slow_host_stays_busy_with_calls_that_meet_their_deadline_and_the_excess_is_refused() {
     for rooms in [1, 1_000] {
@@ -228,4 +219,24 @@ async fn two_projects_keep_many_requests_in_flight_to_a_distant_host() {
     let host = Host::new(800 * MS);
     let (one, other) = tokio::join!(host.load("a", 100, 256, 0), host.load("b", 100, 256, 0));
     assert!(one.len().min(other.len()) > 300, "{} and {}", one.len(), other.len());
+}
+
+#[tokio::test(start_paused = true)]
+async fn smallest_window_admits_64_small_requests_beside_the_bulk_of_another_project() {
+    for (bytes, admitted) in [(0, 64), (2 << 10, 64), (LARGE_BYTES, 8), (LARGE_BYTES + 1, 1)] {
+        let admission = Arc::<Admission>::default();
+        drop(admission.enter(&flow("b", 0), 0));
+        let _bulk: Vec<_> = (0..100).map(|room| admission.enter(&flow("a", room), LARGE)).collect();
+        let tickets: Vec<_> = (0..100).map(|_| admission.enter(&flow("b", 0), bytes)).collect();
+        assert_eq!(tickets.iter().filter(|ticket| !ticket.is_waiting()).count(), admitted, "{bytes} B");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_is_large_by_its_own_size_or_by_the_answers_of_its_project() {
+    let admission = Arc::<Admission>::default();
+    let is_large = |project, bytes| admission.enter(&flow(project, 0), bytes).is_large();
+    assert_eq!([is_large("a", LARGE_BYTES), is_large("a", LARGE_BYTES + 1)], [false, true]);
+    admission.enter(&flow("a", 0), 0).finish(Answer { bytes: 1 << 20, has_written: false });
+    assert_eq!([is_large("a", 0), is_large("b", 0)], [true, false]);
 }

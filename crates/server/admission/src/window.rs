@@ -28,6 +28,14 @@ const ALONE_FACTOR: usize = 16;
 /// Length of a pause, as a multiple of the time by which a request missed the target.
 const PAUSE_GAIN: u32 = 3;
 
+/// Size above which a request with its answer, or a command, counts as bulk.
+pub const LARGE_BYTES: usize = 16 << 10;
+/// Number of small requests that a host gets however small its window is. With fewer, log entries would shrink, each
+/// write would cost more, and the window would stay small.
+pub const SMALL_PLACES: usize = 64;
+/// A small request takes one place for each of these.
+pub const PLACE_BYTES: usize = 2 << 10;
+
 /// Number of projects that have made requests recently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tenancy {

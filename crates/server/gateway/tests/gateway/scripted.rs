@@ -3,6 +3,7 @@
 //! It accepts any gRPC method and hands each call to the test, which answers it.
 
 use std::convert::Infallible;
+use std::net::SocketAddr;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use conclave_proto::envelope::STREAM_HEADER;
@@ -16,7 +17,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::transport::Server;
-use tonic::transport::server::TcpIncoming;
+use tonic::transport::server::{TcpConnectInfo, TcpIncoming};
 
 use crate::await_with_timeout;
 
@@ -29,6 +30,8 @@ pub struct ScriptedHost {
 /// One call that the gateway made to the fake host.
 pub struct Call {
     pub path: String,
+    /// The gateway's end of the connection.
+    pub peer: Option<SocketAddr>,
     /// The id that the gateway assigned to the client's stream.
     pub stream: Option<String>,
     request: Body,
@@ -53,8 +56,9 @@ impl ScriptedHost {
                 }
                 let name = request.headers().get(STREAM_HEADER);
                 let stream = name.map(|name| name.to_str().unwrap().to_owned());
+                let peer = request.extensions().get::<TcpConnectInfo>().and_then(TcpConnectInfo::remote_addr);
                 let request = request.into_body();
-                let call = Call { path, stream, request, received: BytesMut::new(), response };
+                let call = Call { path, peer, stream, request, received: BytesMut::new(), response };
                 seen.send(call).await.expect("the test listens");
                 let body = Body::new(StreamBody::new(ReceiverStream::new(parts)));
                 let response = http::Response::builder().header("content-type", "application/grpc").body(body);
@@ -104,6 +108,11 @@ impl Call {
 
     pub async fn send_bytes(&mut self, bytes: Bytes) {
         await_with_timeout(self.response.send(Ok(Frame::data(bytes)))).await.expect("the gateway reads");
+    }
+
+    /// Like [`Self::send_bytes`], but returns false if the gateway has dropped the call.
+    pub async fn send_unless_left(&mut self, bytes: Bytes) -> bool {
+        await_with_timeout(self.response.send(Ok(Frame::data(bytes)))).await.is_ok()
     }
 
     /// Ends the call with this status.

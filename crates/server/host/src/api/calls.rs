@@ -11,10 +11,10 @@ use futures::StreamExt;
 use prost::Message;
 use tokio::sync::Notify;
 use tonic::codegen::BoxStream;
-use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
 use super::context::Context;
+use super::counted::counted;
 use super::handler::{self, Admitted, Handler, Opening, StreamHandler};
 use super::turns;
 use crate::events::feed::stream::Marks;
@@ -23,9 +23,11 @@ use crate::events::hub::Listener;
 use crate::faults::Fault;
 use crate::fields;
 use crate::files::pace;
+use crate::memory::{CALL_BYTES, CONNECTION_BYTES};
 use crate::serving::Serving;
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
+use crate::workers;
 
 /// Implements the public gRPC services for the shards of one host.
 #[derive(Clone)]
@@ -61,13 +63,21 @@ impl<R: Handler> Unary for R {
 }
 
 impl PublicApi {
-    pub async fn unary<R: Unary>(&self, metadata: MetadataMap, request: R) -> Result<R::Response, Status> {
-        let claims = self.serving.claims(&metadata)?;
-        drop(metadata);
+    /// `bytes` is the size of the request as it arrived.
+    pub async fn unary<R: Unary>(&self, claims: Arc<Claims>, request: R, bytes: usize) -> Result<R::Response, Status> {
+        let memory = &self.serving.memory;
+        let _held = match turns::may_wait(&request) {
+            true => memory.connections.of(&claims).take(CONNECTION_BYTES + bytes)?,
+            false => memory.requests.of(&claims).take_briefly(CALL_BYTES + bytes)?,
+        };
         self.serving.backup_pauses.wait(&claims).await;
         let ticket = turns::admit(&self.serving, &claims, &R::METHOD, request.resource(), request.encoded_len()).await;
         let ticket = ticket.filter(|_| !turns::may_wait(&request));
-        let response = request.serve(&self.serving, claims).await;
+        if R::METHOD.kind == Kind::Read {
+            memory.output.of(&claims).check_room(0)?;
+        }
+        let project = claims.project.clone();
+        let response = workers::on_behalf_of(project, request.serve(&self.serving, claims)).await;
         if let Some(ticket) = ticket {
             let has_written = R::METHOD.kind == Kind::Write && response.is_ok();
             ticket.finish(Answer { bytes: response.as_ref().map_or(0, Message::encoded_len), has_written });
@@ -87,17 +97,19 @@ impl PublicApi {
         let ctx = Context::locate(&self.serving, claims, room_name).await?;
         handler::authorize(&ctx, &R::METHOD, &target)?;
         let Opening { subject, after, listener, held } = request.admit(&ctx, target, stream)?;
+        let places = feed::stream::take_places(&ctx.shard, &ctx.leading, &ctx.claims)?;
+        let output = ctx.shard.memory().output.of(&ctx.claims);
         let wake = Arc::new(Notify::new());
         let feed = feed::open(ctx.feed_context(listener), subject, after, wake.clone()).await?;
         // A named listener gets events of its own, so no other can take over its stream.
         let marks = if wants_marks && matches!(listener, Listener::Anonymous) { Marks::Sent } else { Marks::Omitted };
-        let responses = feed::stream::pull(feed, wake, ctx.leading, marks).map(move |element| {
-            // Mentioning `held` makes the closure capture it, so that `held` lives until the response stream is
+        let responses = feed::stream::pull(feed, wake, ctx.leading, output.clone(), marks).map(move |element| {
+            // Mentioning the guards makes the closure capture them, so that they live until the response stream is
             // dropped.
-            let _ = &held;
+            let _ = (&held, &places);
             element.map(Into::into)
         });
-        Ok(Response::new(Box::pin(responses)))
+        Ok(counted(Box::pin(responses), output))
     }
 }
 
@@ -114,12 +126,13 @@ pub async fn propose(
         Some(request_id) => Origin::Request { project: claims.project.clone(), participant, request_id },
         None => Origin::Call { participant },
     };
-    let _turn = pace::wait_for_turn(shard, leading, &operation).await?;
-    let _claim = shard.claim_disk_space(&operation, || match &origin {
+    let _turn = pace::wait_for_turn(shard, leading, claims, &operation).await?;
+    let _claim = shard.claim_disk_space(claims, &operation, || match &origin {
         Origin::Request { project, participant, request_id } => {
             read::has_stored_outcome(&shard.tables(), shard.id(), (project, participant, &request_id[..]))
         }
         _ => Ok(false),
     })?;
-    leading.proposer.propose(Command { origin, operation }).await.map_err(|unproposed| shard.unproposed(unproposed))
+    let proposed = leading.proposer.propose(&claims.project, Command { origin, operation });
+    proposed.await.map_err(|unproposed| shard.unproposed(unproposed))
 }

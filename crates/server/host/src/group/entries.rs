@@ -1,7 +1,7 @@
 //! Batches the commands of a group's shards into log entries.
 //!
 //! The loop serves one period of leadership, and its proposals are valid only in that Raft term. It submits entries one
-//! after another, so each shard's commands reach the log in the order in which they were queued.
+//! after another, so each room's commands reach the log in the order in which they were queued.
 //!
 //! Normally one entry is in flight, and the commands that arrive during its round trip form the next entry. If enough
 //! commands are waiting, a second entry starts without waiting for the first. If only queue leases and acks are
@@ -32,10 +32,6 @@ use self::entry::Entry;
 use super::HostedGroup;
 use crate::shard::proposer::Proposal;
 
-/// Maximum number of a group's log entries in flight. With two, the host answers the clients of one entry while it
-/// writes the next entry to disk.
-const ENTRIES_UNDER_WAY: usize = 2;
-
 /// Counts what a replica has proposed, for the controller.
 #[derive(Debug, Clone, Default)]
 pub struct ProposedLoad {
@@ -62,15 +58,14 @@ impl EntryLoop {
         let mut under_way = FuturesOrdered::new();
         let mut anticipation = Anticipation::default();
         loop {
-            let may_begin = match under_way.len() {
-                0 => !backlog.is_empty(),
-                others => others < ENTRIES_UNDER_WAY && backlog.may_start_second_log_entry(),
-            };
+            let may_begin = backlog.may_begin_entry();
             let may_wait = may_begin && backlog.may_delay_entry_for_expected_send();
             let wait_until = may_wait.then(|| anticipation.deadline_for_expected_send(Instant::now())).flatten();
-            if may_begin && wait_until.is_none() {
+            if may_begin
+                && wait_until.is_none()
+                && let Some(sections) = backlog.begin_entry(group.parts.admission.tenancy())
+            {
                 anticipation.record_log_entry_proposed();
-                let sections = backlog.take();
                 group.load.lock().count(&sections, &backlog);
                 let Some(entry) = Entry::begin(&group, self.term, sections).await else { break };
                 under_way.push_back(entry.end(&group.parts.instruments));
@@ -81,6 +76,7 @@ impl EntryLoop {
                 () = self.ended.cancelled() => break,
                 Some(took) = under_way.next(), if !under_way.is_empty() => {
                     let Some(took) = took else { break };
+                    backlog.end_entry();
                     anticipation.record_log_entry_latency(took);
                 }
                 proposal = self.proposals.recv() => {

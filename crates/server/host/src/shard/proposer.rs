@@ -1,15 +1,15 @@
 //! Queues one shard's commands for the [entries](crate::group::entries) of its group.
 //!
-//! A proposer serves one holding during one period of leadership. Its commands reach the log in the order in which they
-//! were queued.
+//! A proposer serves one holding during one period of leadership. The commands of a room reach the log in the order in
+//! which they were queued.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_raft::Holding;
-use conclave_room::{Command, Operation, Outcome};
+use conclave_room::{Command, Operation, Origin, Outcome};
 use conclave_telemetry::trace::Passage;
-use conclave_types::{QueueName, RoomUid};
+use conclave_types::{ProjectId, QueueName, RoomUid};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -64,6 +64,9 @@ pub struct ProposingShard {
 /// Commands that must share a log entry.
 pub struct Proposal {
     pub shard: Arc<ProposingShard>,
+    /// The project in whose turn the commands are proposed, or `None` for the host's own commands.
+    pub project: Option<ProjectId>,
+    /// They all belong to one room, or to none.
     pub commands: Vec<Command>,
     /// Semaphore permits that count these commands against [`MAX_QUEUED_COMMANDS`] until they are answered.
     pub room: OwnedSemaphorePermit,
@@ -73,6 +76,14 @@ pub struct Proposal {
 }
 
 impl Proposal {
+    /// Returns `None` if the commands create a room or affect the whole shard.
+    pub fn room_uid(&self) -> Option<RoomUid> {
+        self.commands.first().and_then(|command| match &command.origin {
+            Origin::Session(frame) => Some(frame.room),
+            _ => command.operation.room(),
+        })
+    }
+
     /// Returns the room, the queue and the number of items of each send.
     pub fn queue_sends(&self) -> impl Iterator<Item = (RoomUid, &QueueName, usize)> {
         self.commands.iter().filter_map(|command| match &command.operation {
@@ -114,30 +125,35 @@ impl Proposer {
 
     /// Queues commands that must go into the same log entry. Waits while the proposal queue is full. Cancel-safe: if
     /// the future is dropped, no command is queued. `passage` holds the tracing state of the commands that are traced.
-    pub async fn queue(&self, commands: Vec<Command>, passage: Passage) -> Result<Outcomes, ProposalFailure> {
+    pub async fn queue(
+        &self,
+        project: Option<&ProjectId>,
+        commands: Vec<Command>,
+        passage: Passage,
+    ) -> Result<Outcomes, ProposalFailure> {
         let places = MAX_QUEUED_COMMANDS.min(count_writes(&commands)) as u32;
         let room = self.room.clone().acquire_many_owned(places).await.map_err(|_| ProposalFailure::NotLeader)?;
-        self.send(commands, room, passage)
+        self.send(project, commands, room, passage)
     }
 
     /// Queues a client's command and waits for its outcome. Delays the command while RocksDB is behind with flushes and
     /// compactions. If the proposal queue is full, fails instead of waiting.
-    pub async fn propose(&self, command: Command) -> Result<Outcome, ProposalFailure> {
+    pub async fn propose(&self, project: &ProjectId, command: Command) -> Result<Outcome, ProposalFailure> {
         let admitted = self.inlet.write_throttle.admit(estimated_command_bytes(std::slice::from_ref(&command))).await;
         admitted.map_err(|Overloaded { retry_after }| ProposalFailure::Overloaded { retry_after })?;
         let room = self.room.clone().try_acquire_many_owned(command.writes() as u32).map_err(|error| match error {
             TryAcquireError::NoPermits => ProposalFailure::Overloaded { retry_after: OVERLOADED_RETRY },
             TryAcquireError::Closed => ProposalFailure::NotLeader,
         })?;
-        let mut outcomes = wait_for_outcomes(self.send(vec![command], room, Passage::for_current_span())?).await?;
-        outcomes.pop().ok_or(ProposalFailure::Unknown)
+        let outcomes = self.send(Some(project), vec![command], room, Passage::for_current_span())?;
+        wait_for_outcomes(outcomes).await?.pop().ok_or(ProposalFailure::Unknown)
     }
 
     /// Queues a command and waits for its outcome. Unlike [`Proposer::propose`], waits if the proposal queue is full,
     /// and applies no write throttling. Used for the host's own commands and for commands that a session waits for.
     pub async fn propose_when_queue_has_space(&self, command: Command) -> Result<Outcome, ProposalFailure> {
-        let mut outcomes = wait_for_outcomes(self.queue(vec![command], Passage::for_current_span()).await?).await?;
-        outcomes.pop().ok_or(ProposalFailure::Unknown)
+        let outcomes = self.queue(None, vec![command], Passage::for_current_span()).await?;
+        wait_for_outcomes(outcomes).await?.pop().ok_or(ProposalFailure::Unknown)
     }
 
     /// Returns how long the host should stop reading frames from a session that has just queued `bytes`. The pause
@@ -148,6 +164,7 @@ impl Proposer {
 
     fn send(
         &self,
+        project: Option<&ProjectId>,
         commands: Vec<Command>,
         room: OwnedSemaphorePermit,
         passage: Passage,
@@ -157,7 +174,8 @@ impl Proposer {
         }
         self.inlet.upload_pace.observe(&commands);
         let (answer, answered) = oneshot::channel();
-        let proposal = Proposal { shard: self.shard.clone(), commands, room, answer, passage };
+        let proposal =
+            Proposal { shard: self.shard.clone(), project: project.cloned(), commands, room, answer, passage };
         self.inlet.queue.send(proposal).map_err(|_| ProposalFailure::NotLeader)?;
         Ok(answered)
     }

@@ -1,5 +1,6 @@
 //! Reads a session's frames in batches, each of which waits for its turn.
 
+use conclave_admission::{LARGE_BYTES, Tenancy};
 use conclave_proto::received::ReceivedFrame;
 use conclave_types::Sequence;
 use conclave_types::limits::MAX_BATCH_BYTES;
@@ -38,9 +39,12 @@ impl Session {
         // Frames of calls gather nothing, so the count of all frames must also end the loop.
         let mut frames = 0;
         while let Some(frame) = next.take() {
+            // A batch is never split, so a second large command would delay the other projects as well.
+            let is_last = frame.bytes > LARGE_BYTES && self.ctx.shard.admission().tenancy() == Tenancy::Shared;
             self.take(frame).await?;
             frames += 1;
-            if frames > MAX_UNANSWERED
+            if is_last
+                || frames > MAX_UNANSWERED
                 || self.gathered_frames.len() >= GATHER_FRAMES
                 || self.gathered_bytes >= MAX_BATCH_BYTES
             {

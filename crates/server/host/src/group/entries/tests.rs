@@ -1,3 +1,6 @@
+mod neighbours;
+
+use conclave_admission::Tenancy;
 use conclave_raft::Holding;
 use conclave_room::operation::{AckDeliveries, Commit, SendItems};
 use conclave_room::{Advance, Command, Operation, Origin};
@@ -14,6 +17,7 @@ fn proposal_of(shard: u16, operations: Vec<Operation>) -> Proposal {
     let time = crate::shard::time::moved::time().1;
     Proposal {
         shard: Arc::new(ProposingShard { holding, time, waiters: Arc::default(), ended: CancellationToken::new() }),
+        project: None,
         commands: operations.into_iter().map(|operation| Command { origin: Origin::Host, operation }).collect(),
         room: Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap(),
         answer: oneshot::channel().0,
@@ -34,6 +38,11 @@ fn send(shard: u16, bytes: usize) -> Proposal {
     )
 }
 
+/// Returns the next entry of a project that is alone, which is empty if no proposal waits.
+fn take(backlog: &mut Backlog) -> Sections {
+    backlog.begin_entry(Tenancy::Alone).unwrap_or_default()
+}
+
 fn sizes(sections: &Sections) -> Vec<usize> {
     sections.values().flat_map(|queue| &queue.proposals).map(|proposal| proposal.commands.len()).collect()
 }
@@ -42,7 +51,7 @@ fn sizes(sections: &Sections) -> Vec<usize> {
 fn entries(proposals: impl IntoIterator<Item = Proposal>) -> Vec<Vec<(u16, usize)>> {
     let mut backlog = Backlog::default();
     proposals.into_iter().for_each(|proposal| backlog.add(proposal));
-    let entries = std::iter::repeat_with(|| backlog.take()).take_while(|sections| !sections.is_empty());
+    let entries = std::iter::repeat_with(|| take(&mut backlog)).take_while(|sections| !sections.is_empty());
     entries
         .map(|sections| sections.iter().map(|(holding, queue)| (holding.shard.0, queue.proposals.len())).collect())
         .collect()
@@ -82,9 +91,9 @@ fn log_entry_is_filled_up_to_its_command_limit_without_splitting_a_proposal() {
     backlog.add(proposal(MAX_BATCH_COMMANDS - SECOND_ENTRY_COMMANDS - 1));
     backlog.add(proposal(2));
     let rest = MAX_BATCH_COMMANDS - SECOND_ENTRY_COMMANDS - 1;
-    assert_eq!(sizes(&backlog.take()), [SECOND_ENTRY_COMMANDS - 1, 1, rest]);
-    assert_eq!(sizes(&backlog.take()), [2], "it begins the next entry");
-    assert!(backlog.is_empty() && backlog.take().is_empty());
+    assert_eq!(sizes(&take(&mut backlog)), [SECOND_ENTRY_COMMANDS - 1, 1, rest]);
+    assert_eq!(sizes(&take(&mut backlog)), [2], "it begins the next entry");
+    assert!(backlog.is_empty() && take(&mut backlog).is_empty());
 }
 
 #[test]
@@ -116,12 +125,12 @@ fn each_write_of_a_commit_counts_towards_the_command_limit_of_a_log_entry() {
     let mut backlog = Backlog::default();
     backlog.add(proposal(MAX_BATCH_COMMANDS - 127));
     backlog.add(commit);
-    assert_eq!(sizes(&backlog.take()), [MAX_BATCH_COMMANDS - 127], "the commit waits for the next entry");
+    assert_eq!(sizes(&take(&mut backlog)), [MAX_BATCH_COMMANDS - 127], "the commit waits for the next entry");
 }
 
 #[test]
 fn oversized_proposal_gets_its_own_entry() {
     let mut backlog = Backlog::default();
     backlog.add(proposal(MAX_BATCH_COMMANDS + 1));
-    assert_eq!(sizes(&backlog.take()), [MAX_BATCH_COMMANDS + 1]);
+    assert_eq!(sizes(&take(&mut backlog)), [MAX_BATCH_COMMANDS + 1]);
 }
