@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use conclave_auth::EdgeKey;
+use conclave_budget::{Budget, Held, Memory, Turn, Turns};
 use conclave_client::{Client, ClientError};
 use conclave_network::{Network, Peer};
 use conclave_outgoing::Outgoing;
@@ -16,14 +17,13 @@ use conclave_types::Clock;
 use conclave_websocket::{Refused, Upgrade};
 use futures::FutureExt;
 use http::{HeaderMap, Request, Response};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tracing::Span;
 
 use crate::metrics::Instruments;
-use crate::mirror::Budget;
 use crate::{Body, HttpService, unavailable};
 
 /// Number of connections to the gateway. One task serves each connection, so several use more cores.
@@ -37,6 +37,9 @@ const COUNTED_FOR: Duration = Duration::from_millis(500);
 /// Time limit of one call to the gateway. It includes the time that the call waits while `MAX_CALLS` other calls are
 /// running. The limit exceeds the 10 s for which the gateway itself retries.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Maximum number of one edge's requests through [`Outgoing::send`], which has the same limit for the whole process.
+const MAX_OUTGOING: usize = 256;
 
 /// The things that a gateway's process gives to all its edges.
 #[derive(Clone)]
@@ -54,6 +57,8 @@ pub struct Environment {
     pub closing: CancellationToken,
     /// The work for which a stopping gateway waits.
     pub finishing: TaskTracker,
+    /// The gateway's memory, in which mirrors count.
+    pub memory: Memory,
     /// True if the gateway's port uses TLS.
     pub tls: bool,
     pub outgoing: Arc<Outgoing>,
@@ -65,7 +70,8 @@ pub struct Environment {
 /// The budgets of one edge at one gateway. Edges share no budget, so the clients of one cannot shut out another's.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Maximum number of waiting calls, event streams and WebSockets, counted together. Default 50,000.
+    /// Maximum number of waiting calls, event streams and WebSockets, counted together. Other participants may add 60%
+    /// to those of the first. Default 50,000.
     pub max_waits: usize,
     /// Maximum size of the entries in all mirrors. Default 256 MiB.
     pub mirror_bytes: usize,
@@ -84,10 +90,11 @@ pub struct Edge(pub(crate) Arc<Shared>);
 pub(crate) struct Shared {
     pub name: &'static str,
     pub environment: Environment,
-    pub limits: Limits,
+    limits: Limits,
     pub instruments: Instruments,
-    pub waits: Arc<Semaphore>,
-    pub mirror_budget: Arc<Budget>,
+    pub waits: Budget,
+    pub mirror_budget: Budget,
+    outgoing_turns: Turns,
     pub system_rooms: crate::system::SystemRooms,
     clients: Vec<Client>,
     next_client: AtomicUsize,
@@ -99,12 +106,12 @@ impl Edge {
     /// Creates the edge `name`, which connects at its first call. Must be called inside a tokio runtime.
     pub fn new(name: &'static str, environment: Environment, limits: Limits) -> Edge {
         let connect = |_| Client::connect_lazy_over(&environment.network, "gateway:80").expect("the address is valid");
-        let limits = Limits { max_waits: limits.max_waits.min(Semaphore::MAX_PERMITS), ..limits };
         Edge(Arc::new(Shared {
             clients: (0..CONNECTIONS).map(connect).map(Client::with_request_ids).collect(),
             next_client: AtomicUsize::new(0),
             calls: Default::default(),
-            waits: Arc::new(Semaphore::new(limits.max_waits)),
+            waits: Budget::for_one(limits.max_waits),
+            outgoing_turns: Turns::with_reserve(MAX_OUTGOING),
             mirror_budget: Budget::new(limits.mirror_bytes),
             system_rooms: Default::default(),
             instruments: Instruments::default(),
@@ -160,9 +167,18 @@ impl Edge {
         &self.0.environment.outgoing
     }
 
-    /// Returns a permit for one waiting call, event stream or WebSocket. Fails if [`Limits::max_waits`] are open.
-    pub fn acquire_wait_permit(&self) -> Result<OwnedSemaphorePermit, ClientError> {
-        self.0.waits.clone().try_acquire_owned().map_err(|_| unavailable("too many calls wait at this gateway"))
+    /// Waits for a project's turn to use [`Outgoing::send`], so that its slow servers delay no other project.
+    pub async fn outgoing_turn(&self, project: &str) -> Turn {
+        self.0.outgoing_turns.take(project).await
+    }
+
+    /// Returns a permit for one waiting call, event stream or WebSocket. Fails beyond the share of [`Limits::max_waits`].
+    /// Clients that have not shown a credential yet pass empty names, and so have one share together.
+    pub fn acquire_wait_permit(&self, project: &str, participant: &str) -> Result<Held, ClientError> {
+        self.0.waits.share(project, participant).take(1).map_err(|whose| {
+            let limit = self.0.limits.max_waits;
+            unavailable(format!("too many calls wait at this gateway: the {whose} has its share of {limit}; end some"))
+        })
     }
 
     /// Accepts a WebSocket handshake. Return the response, and await [`Upgrade::socket`] in a task that holds a

@@ -107,8 +107,8 @@ impl Source for Edge {
             let labels = [edge, Name(operation), Name(outcome)];
             figures.put(&EDGE_DURATION, &labels, Figure::HistogramData(histogram.spread()));
         }
-        figures.set_with_label(&EDGE_WAITS, edge, (shared.limits.max_waits - shared.waits.available_permits()) as u64);
-        figures.set_with_label(&EDGE_MIRRORED, edge, shared.mirror_budget.used_bytes() as u64);
+        figures.set_with_label(&EDGE_WAITS, edge, shared.waits.used() as u64);
+        figures.set_with_label(&EDGE_MIRRORED, edge, shared.mirror_budget.used() as u64);
         figures.set_with_label(&EDGE_CONFLICTS, edge, shared.instruments.conflicts.count());
     }
 }

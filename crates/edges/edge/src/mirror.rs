@@ -21,7 +21,6 @@ use tokio::time::Instant;
 
 use crate::Room;
 use budget::BoundedView;
-pub(crate) use budget::Budget;
 pub use change::Turn;
 use change::Writers;
 pub use registry::Mirrors;
@@ -86,7 +85,7 @@ pub struct Mirror<V: View> {
 impl<V: View> Mirror<V> {
     fn new(room: Room) -> Self {
         Mirror {
-            view: RwLock::new(BoundedView::new(&room.actor.edge)),
+            view: RwLock::new(BoundedView::new(&room)),
             room,
             revision: watch::Sender::new(0),
             local: V::Local::default(),

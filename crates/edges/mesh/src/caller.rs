@@ -115,9 +115,9 @@ impl Caller {
     }
 
     /// Admits a waiting call or an event stream. The request counts as a connection from now on.
-    pub fn begin_waiting(&self) -> Result<tokio::sync::OwnedSemaphorePermit> {
+    pub fn begin_waiting(&self) -> Result<conclave_edge::budget::Held> {
         self.usage.connect("mesh.wait").map_err(conclave_edge::refusal)?;
-        Ok(self.shared.edge.acquire_wait_permit()?)
+        Ok(self.shared.edge.acquire_wait_permit(&self.verified.project, &self.name)?)
     }
 
     /// Verifies the caller's key again, because the key may be revoked during a long-running call.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use conclave_client::{ClientError, Session};
+use conclave_edge::budget::Footprint;
 use conclave_proto::v1::ErrorReason;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::DropGuard;
 use tonic::Code;
 use uuid::Uuid;
@@ -24,7 +24,7 @@ pub struct Joined {
     pub connection: Arc<Connection>,
     pub unwritten: Unwritten,
     /// Counts the connection against the edge's limit.
-    _permit: OwnedSemaphorePermit,
+    _permit: conclave_edge::budget::Held,
     /// Ends the connection's tasks if the client leaves during the handshake.
     _guard: DropGuard,
 }
@@ -50,8 +50,8 @@ impl From<ClientError> for Refusal {
 
 pub async fn join(shared: &Arc<Shared>, token: &str, room_name: &str, room_url: String) -> Result<Joined, Refusal> {
     home_of(room_name)?;
-    let permit = shared.edge.acquire_wait_permit()?;
     let caller = shared.edge.authenticate(token).await?;
+    let permit = shared.edge.acquire_wait_permit(&caller.project, &caller.name)?;
     if caller.name.len() > MAX_NAME_BYTES {
         return Err(Refusal::Final(format!("the token's name must have at most {MAX_NAME_BYTES} bytes")));
     }
@@ -76,6 +76,7 @@ pub async fn join(shared: &Arc<Shared>, token: &str, room_name: &str, room_url: 
         client,
         session,
         closed,
+        footprint: Footprint::current(),
         outbox,
         window_turn: Default::default(),
         queues: Default::default(),

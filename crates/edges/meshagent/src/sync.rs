@@ -55,14 +55,16 @@ pub async fn invoke(call: &mut Call) -> Result<Content> {
 }
 
 /// Returns the content of the document with this resource name, as one Yjs update.
-pub async fn state(shared: &Shared, client: &Client, name: &str) -> Result<Bytes> {
+pub async fn state(shared: &Shared, project: &str, client: &Client, name: &str) -> Result<Bytes> {
     let (_, updates) = Box::pin(DocumentReader::open(client, name, target::RECONNECT_FOR)).await?;
-    shared.compute(move || Snapshot::load(&updates).and_then(|snapshot| snapshot.state()).map_err(unreadable)).await
+    shared
+        .compute(project, move || Snapshot::load(&updates).and_then(|snapshot| snapshot.state()).map_err(unreadable))
+        .await
 }
 
 /// Splits a [`state`] into updates that a host takes.
-pub async fn updates_of(shared: &Shared, state: Bytes) -> Result<Vec<Bytes>> {
-    shared.compute(move || split(&state, MAX_UPDATE_BYTES).map_err(unreadable)).await
+pub async fn updates_of(shared: &Shared, project: &str, state: Bytes) -> Result<Vec<Bytes>> {
+    shared.compute(project, move || split(&state, MAX_UPDATE_BYTES).map_err(unreadable)).await
 }
 
 async fn create(call: &Call) -> Result<Content> {
@@ -81,7 +83,7 @@ async fn describe(call: &Call) -> Result<Content> {
     let target = Target::new(&call.connection, &path)?;
     let offered = schemas::offered(&target, schema, schema_path.as_deref()).await?;
     let (_, updates) = target.read().await?;
-    let described = call.connection.shared.sync.compute(move || {
+    let described = target.compute(move || {
         let snapshot = Snapshot::load(&updates).map_err(unreadable)?;
         let schema = schemas::stored(&snapshot)?.or(offered);
         snapshot.tree_json(ROOT, schema.as_deref()).map_err(unreadable)

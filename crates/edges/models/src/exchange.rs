@@ -12,7 +12,6 @@ use conclave_proto::v1::{CredentialKind, ErrorReason, GetRoomRequest};
 use futures::FutureExt;
 use http::request::Parts;
 use http::{Request, Response, StatusCode};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::endpoint::{Api, Endpoint};
@@ -50,7 +49,7 @@ pub struct Exchange {
     /// The names of the models that the caller may use. A final `*` makes a name a prefix.
     patterns: Vec<String>,
     deadline: Instant,
-    _permit: OwnedSemaphorePermit,
+    _permit: conclave_edge::budget::Held,
 }
 
 impl Exchange {
@@ -80,7 +79,7 @@ impl Exchange {
         let expiry = caller.expires.and_then(|time| SystemTime::try_from(time).ok());
         let valid_for = expiry.map_or(MAX_LIFETIME, |time| time.duration_since(shared.edge.now()).unwrap_or_default());
         let deadline = Instant::now() + valid_for.min(MAX_LIFETIME);
-        let permit = shared.edge.acquire_wait_permit()?;
+        let permit = shared.edge.acquire_wait_permit(&caller.project, &caller.name)?;
 
         Ok(Exchange {
             shared,

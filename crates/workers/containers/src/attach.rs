@@ -41,7 +41,7 @@ impl ContainerStreams for Containers {
             let name = Name::parse(&caller.project, &name)?;
             authorize(&caller, &name, &target)?;
             let engine = self.engine().await?;
-            let permit = engine.edge.acquire_wait_permit()?;
+            let permit = engine.edge.acquire_wait_permit(&caller.project, &caller.name)?;
             let (input, inputs) = mpsc::channel(1);
             let (output, feeding) = open(&engine, &caller, &name, target, inputs).await?;
             let beside = async move {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_edge::Outcome;
+use conclave_edge::budget::Turns;
 use conclave_network::WarningRateLimiter;
 use lettre::transport::smtp::extension::ClientId;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Tokio1Executor};
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::Domains;
@@ -32,7 +32,7 @@ pub struct Relay(Arc<Shared>);
 struct Shared {
     url: String,
     transport: AsyncSmtpTransport<Tokio1Executor>,
-    connections: Semaphore,
+    connections: Turns,
     warnings: WarningRateLimiter,
 }
 
@@ -43,17 +43,19 @@ pub async fn send(envelope: &Envelope, recipients: &[String], mail: &Mail) -> Re
         return Err(UNAVAILABLE.with(&error.message));
     }
     let operation = envelope.edge.operation("relay", &Default::default());
-    let sent = relay.send(&envelope.from, recipients, &[mail.received.as_bytes(), &mail.content[..]].concat()).await;
+    let project = envelope.origin.as_ref().map_or("", |mailbox| &mailbox.project);
+    let content = [mail.received.as_bytes(), &mail.content[..]].concat();
+    let sent = relay.send(project, &envelope.from, recipients, &content).await;
     operation.finish(sent.as_ref().map_or_else(Reply::outcome, |()| Outcome::Ok));
     sent
 }
 
 impl Relay {
-    async fn send(&self, from: &str, recipients: &[String], content: &[u8]) -> Result<(), Reply> {
+    async fn send(&self, project: &str, from: &str, recipients: &[String], content: &[u8]) -> Result<(), Reply> {
         let recipients = recipients.iter().map(|to| parse(to)).collect::<Result<Vec<Address>, Reply>>()?;
         let envelope = lettre::address::Envelope::new(Some(parse(from)?), recipients).map_err(|_| UNAVAILABLE)?;
         let sending = async {
-            let _connection = self.0.connections.acquire().await;
+            let _connection = self.0.connections.take(project).await;
             let Err(error) = self.0.transport.send_raw(&envelope, content).await else { return Ok(()) };
             // The error does not say which command has failed. If a dialogue without a mail fails too, the mail is not the cause.
             if (error.is_permanent() || error.is_client()) && self.0.transport.test_connection().await.is_err() {
@@ -102,7 +104,7 @@ impl Relay {
         let has_name = url.split('/').nth(3).is_some_and(|path| !path.is_empty() && !path.starts_with('?'));
         let transport =
             if has_name { builder } else { builder.hello_name(ClientId::Domain(domains.host_name().into())) }.build();
-        let (connections, warnings) = (Semaphore::new(max_connections.into()), WarningRateLimiter::default());
+        let (connections, warnings) = (Turns::new(max_connections.into()), WarningRateLimiter::default());
         Ok(Relay(Arc::new(Shared { url: url.to_owned(), transport, connections, warnings })))
     }
 }
@@ -131,7 +133,7 @@ mod tests {
     async fn silent_relay_defers_the_mail() {
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let relay = Relay::new(&format!("smtp://{}", silent.local_addr().unwrap()), &Domains::default(), 1).unwrap();
-        assert_eq!(relay.send("a@a.test", &["b@b.test".into()], b"A: b\r\n").await, Err(UNAVAILABLE));
+        assert_eq!(relay.send("shop", "a@a.test", &["b@b.test".into()], b"A: b\r\n").await, Err(UNAVAILABLE));
     }
 
     #[test]

@@ -19,16 +19,12 @@ use conclave_edge::{Body, Caller, Edge, HttpService};
 use conclave_proto::v1::route_rule::Target;
 use futures::future::BoxFuture;
 use http::{Request, Response, StatusCode};
-use tokio::sync::Semaphore;
 
 use crate::directory::Directory;
 use crate::{Domains, rules};
 use failure::{Failure, Result};
 pub use login::provider::{LOGIN_PATHS, login_service};
 use visit::{Audience, Visit};
-
-/// Memory for the request bodies that are read whole: those for queues and for external services.
-const BUFFER_BYTES: usize = 256 << 20;
 
 pub struct Options {
     pub domains: Domains,
@@ -48,19 +44,12 @@ struct Shared {
     edge: Edge,
     options: Options,
     awake: Arc<awake::BusyRooms>,
-    buffers: Arc<Semaphore>,
     renewals: login::Renewals,
 }
 
 /// Returns the HTTP service for all requests that [`Domains::of_request`] selects.
 pub fn service(edge: Edge, options: Options) -> HttpService {
-    let shared = Arc::new(Shared {
-        edge,
-        options,
-        awake: Arc::default(),
-        renewals: Default::default(),
-        buffers: Semaphore::new(BUFFER_BYTES).into(),
-    });
+    let shared = Arc::new(Shared { edge, options, awake: Arc::default(), renewals: Default::default() });
     HttpService::new(tower::service_fn(move |request: Request<Body>| {
         let operation = shared.edge.operation("request", request.headers());
         let answer: BoxFuture<'static, _> = Box::pin(answer(shared.clone(), request));
@@ -69,7 +58,7 @@ pub fn service(edge: Edge, options: Options) -> HttpService {
 }
 
 async fn answer(shared: Arc<Shared>, request: Request<Body>) -> Result<Response<Body>> {
-    let permit = shared.edge.acquire_wait_permit()?;
+    let lookup = shared.edge.acquire_wait_permit("", "")?;
     let (head, body) = request.into_parts();
     let missing = || Failure::new(StatusCode::NOT_FOUND, "no route has this domain and path");
     let path = rules::normalize(head.uri.path()).filter(|_| head.uri.path().starts_with('/'));
@@ -85,6 +74,8 @@ async fn answer(shared: Arc<Shared>, request: Request<Body>) -> Result<Response<
     if record.route.paused {
         return Err(Failure::unavailable("the route is paused"));
     }
+    drop(lookup);
+    let permit = shared.edge.acquire_wait_permit(&record.project, &record.route.room)?;
     let mut visit = Visit::new(shared, record, head, path, permit);
     if visit.path.starts_with(login::PREFIX) {
         return Box::pin(login::answer(&visit, body)).await;

@@ -48,7 +48,7 @@ pub fn add_methods(services: &mut Services, containers: &Containers) {
     let for_restart = containers.clone();
     services.add(SERVICE, move |ctx, request| manage::create(ctx, request, for_create.clone()));
     services.add(SERVICE, move |ctx, request| manage::update(ctx, request, for_update.clone()));
-    services.add(SERVICE, move |_, request| manage::render(request, reader.clone()));
+    services.add(SERVICE, move |ctx, request| manage::render(ctx, request, reader.clone()));
     services.add(SERVICE, manage::delete);
     services.add(SERVICE, observe::get);
     services.add(SERVICE, observe::list);

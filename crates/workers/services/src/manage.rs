@@ -45,7 +45,7 @@ pub async fn create(
     Tools { reader, containers }: Tools,
 ) -> Result<v1::CreateServiceResponse> {
     let room = &open_parent(&ctx, &request.parent)?;
-    let spec = reader.install(request.source.unwrap_or_default()).await?;
+    let spec = reader.install(ctx.project(), request.source.unwrap_or_default()).await?;
     let title = spec.metadata.name.clone();
     let edit = Edit::new(Some(spec), request.paused.then_some(true), request.gateway_url, containers)?;
     let room_uid = if room.room == ALL_ROOMS { String::new() } else { rooms::get(&room.actor, &room.room).await?.uid };
@@ -95,7 +95,7 @@ pub async fn update(
     let (room, _) = open_name(&ctx, &request.name)?;
     let mut spec = None;
     if let Some(source) = request.source {
-        let title = &spec.insert(reader.install(source).await?).metadata.name;
+        let title = &spec.insert(reader.install(ctx.project(), source).await?).metadata.name;
         if room.own().await?.iter().any(|other| other.title == *title && other.name != request.name) {
             return Err(title_taken());
         }
@@ -118,8 +118,14 @@ pub async fn delete(ctx: ServiceContext, request: v1::DeleteServiceRequest) -> R
     Ok(v1::DeleteServiceResponse {})
 }
 
-pub async fn render(request: v1::RenderServiceRequest, reader: Arc<Reader>) -> Result<v1::RenderServiceResponse> {
-    Ok(v1::RenderServiceResponse { spec: reader.render(request.source.unwrap_or_default()).await?.to_json() })
+pub async fn render(
+    ctx: ServiceContext,
+    request: v1::RenderServiceRequest,
+    reader: Arc<Reader>,
+) -> Result<v1::RenderServiceResponse> {
+    Ok(v1::RenderServiceResponse {
+        spec: reader.render(ctx.project(), request.source.unwrap_or_default()).await?.to_json(),
+    })
 }
 
 impl Edit {

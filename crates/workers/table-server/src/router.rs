@@ -72,7 +72,7 @@ impl Router {
         seen: u64,
         wait: Duration,
     ) -> Result<(), ClientError> {
-        let _permit = ctx.edge.acquire_wait_permit()?;
+        let _permit = ctx.edge.acquire_wait_permit(ctx.project(), ctx.claims.participant.as_str())?;
         let room = storage::room(&ctx.edge, ctx.project(), &room_uid(ctx, resource).await?);
         let watching = async {
             let request = WatchEntriesRequest {

@@ -18,13 +18,14 @@ use std::time::Duration;
 
 use conclave_client::{ClientError, IncomingCall, Offer, Session};
 use conclave_edge::Edge;
+use conclave_edge::budget::{Budget, Turns};
 use conclave_proto::internal::v1::TableCall;
 use conclave_proto::v1::{Tool, Toolkit};
 pub(crate) use engine::Engine;
 pub(crate) use failure::Failure;
 use prost::Message;
 use queue::{Queue, Request};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::info;
@@ -70,12 +71,16 @@ struct Tenure {
     id: String,
     edge: Edge,
     options: Options,
-    /// One permit for each engine.
-    slots: Arc<Semaphore>,
+    /// One place for each engine.
+    slots: Turns,
+    /// One place for each room with a running call. The reserve keeps some engines idle, and so open to other projects.
+    running: Turns,
+    /// The bytes of the calls that wait or run.
+    calls: Budget,
     /// Asks the room that has been idle longest to give up its engine.
     slot_wanted: Notify,
-    /// One permit for each MiB of parked spools.
-    parking_mib: Arc<Semaphore>,
+    /// The size of the parked spools.
+    parking_mib: Budget,
 }
 
 impl Server {
@@ -102,9 +107,11 @@ impl Server {
                 id: Uuid::new_v4().simple().to_string(),
                 edge: edge.clone(),
                 options: options.clone(),
-                slots: Arc::new(Semaphore::new(options.max_rooms)),
+                slots: Turns::new(options.max_rooms),
+                running: Turns::with_reserve(options.max_rooms),
+                calls: Budget::new(queue::MAX_SERVER_BYTES),
                 slot_wanted: Notify::new(),
-                parking_mib: Arc::new(Semaphore::new(options.max_rooms * parking::MIB_PER_ENGINE)),
+                parking_mib: Budget::new(options.max_rooms * parking::MIB_PER_ENGINE),
             });
             if let Some(Err(error)) = edge.closing().run_until_cancelled(Box::pin(tenure.serve(&listed))).await {
                 info!(%error, "table server has no lease, and asks for a new one");
@@ -139,7 +146,7 @@ impl Tenure {
                 Some(arrived) = arriving.join_next() => {
                     let Ok(Some(request)) = arrived else { continue };
                     let queue = queues.entry(request.call.room_uid.clone());
-                    queue.or_insert_with(|| Queue::start(self.clone(), &mut rooms)).push(request);
+                    queue.or_insert_with(|| Queue::start(self.clone(), &request.call, &mut rooms)).push(request);
                 }
                 Some(_) = rooms.join_next() => queues.retain(|_, queue| queue.is_open()),
             }

@@ -22,6 +22,7 @@ mod distant;
 mod disturb;
 mod leases;
 mod metrics;
+mod places;
 mod retry;
 mod turns;
 

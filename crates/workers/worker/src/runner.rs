@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_client::ClientError;
+use conclave_edge::budget::Held;
 use conclave_edge::{Outcome, Room, Transaction};
 use conclave_proto::time::{duration_of_ms, timestamp_from_protobuf};
 use conclave_proto::v1::commit_write::Kind as Write;
@@ -21,6 +22,7 @@ use crate::acks::{self, Ack};
 use crate::distant::IsWanted;
 use crate::leases::{self, Lease};
 use crate::metrics::Instruments;
+use crate::places::{Places, STALLED_AFTER};
 use crate::queues::{self, EARLY, JOB_ROOMS};
 use crate::retry::Retry;
 use crate::turns::Turns;
@@ -62,11 +64,11 @@ impl Runner {
     }
 
     async fn run_jobs(self: &Arc<Self>, leases: &mpsc::Sender<Lease>, acks: &mpsc::Sender<Ack>) {
-        let mut running = JoinSet::new();
+        let (mut running, places) = (JoinSet::new(), Places::new(self.capacity()));
         let receiving = async {
             let mut retry = Retry::new(self.kind.name);
             loop {
-                if let Err(error) = Box::pin(self.receive_jobs(&mut running, leases, acks, &mut retry)).await {
+                if let Err(error) = Box::pin(self.receive_jobs(&mut running, &places, leases, acks, &mut retry)).await {
                     retry.failed(&error).await;
                 }
             }
@@ -83,6 +85,7 @@ impl Runner {
     async fn receive_jobs(
         self: &Arc<Self>,
         running: &mut JoinSet<()>,
+        places: &Places,
         leases: &mpsc::Sender<Lease>,
         acks: &mpsc::Sender<Ack>,
         retry: &mut Retry,
@@ -92,30 +95,58 @@ impl Runner {
         let capacity = self.capacity();
         loop {
             while running.try_join_next().is_some() {}
-            if running.len() >= capacity {
-                running.join_next().await;
+            let is_full = running.len() >= capacity;
+            let wanted = if !is_full {
+                (capacity - running.len()).min(MAX_BATCH_ITEMS)
+            } else if timeout(STALLED_AFTER, running.join_next()).await.is_err() {
+                places.count_up_to_first_with_place(&self.room, self.queue()).await?
+            } else {
+                0
+            };
+            if wanted == 0 {
                 continue;
             }
             let request = ReceiveItemsRequest {
                 parent: self.queue(),
-                max_items: (capacity - running.len()).min(MAX_BATCH_ITEMS) as u32,
-                wait: Some(duration_of_ms(MAX_RECEIVE_WAIT_MS)),
+                max_items: wanted as u32,
+                wait: (!is_full).then(|| duration_of_ms(MAX_RECEIVE_WAIT_MS)),
                 lease: self.lease.try_into().ok(),
                 // Under one name, the queue would hand out the jobs of a dead worker only one after the other.
                 consumer: Uuid::new_v4().to_string(),
                 ..Default::default()
             };
+            let mut passed = Vec::new();
             for delivery in client.call(request).await?.deliveries {
+                let (id, share) = (delivery.id.unwrap_or_default(), places.share_of(&delivery.body));
+                let Ok(place) = (if is_full { share.take(1) } else { Ok(share.charge(1)) }) else {
+                    passed.push(id);
+                    continue;
+                };
                 let (lost, loss) = watch::channel(());
                 // The receiver lives as long as this loop.
-                let _ = leases.send(Lease { id: delivery.id.unwrap_or_default(), lost }).await;
-                running.spawn(self.clone().attempt(delivery, loss, acks.clone()));
+                let _ = leases.send(Lease { id, lost }).await;
+                running.spawn(self.clone().attempt(delivery, place, loss, acks.clone()));
+            }
+            if !passed.is_empty() {
+                let release = NackDeliveriesRequest {
+                    parent: self.queue(),
+                    deliveries: passed,
+                    release: true,
+                    ..Default::default()
+                };
+                self.room.call(release).await?;
             }
             retry.succeeded();
         }
     }
 
-    async fn attempt(self: Arc<Self>, delivery: Delivery, mut loss: watch::Receiver<()>, acks: mpsc::Sender<Ack>) {
+    async fn attempt(
+        self: Arc<Self>,
+        delivery: Delivery,
+        _place: Held,
+        mut loss: watch::Receiver<()>,
+        acks: mpsc::Sender<Ack>,
+    ) {
         let edge = &self.room.actor.edge;
         let id = delivery.id.unwrap_or_default();
         let _running = self.instruments.count_running();

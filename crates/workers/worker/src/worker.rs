@@ -37,7 +37,8 @@ pub struct Worker {
 pub struct JobKind {
     /// See [`Job::kind`].
     pub name: &'static str,
-    /// Maximum number of such jobs that one worker runs at once. It is divided evenly between the job rooms.
+    /// Maximum number of such jobs that one worker runs at once. It is divided evenly between the job rooms. While
+    /// none of them ends, other projects may add 60% to it.
     pub concurrency: usize,
     /// Time after which an attempt counts as failed.
     pub timeout: Duration,

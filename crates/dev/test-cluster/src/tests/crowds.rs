@@ -41,6 +41,30 @@ async fn job_of_a_quiet_project_overtakes_the_backlog_of_a_busy_one() -> Result<
 }
 
 #[tokio::test]
+async fn job_of_a_quiet_project_starts_while_the_long_jobs_of_a_busy_one_hold_all_places() -> Result<()> {
+    const KIND: JobKind = JobKind { name: "endless", concurrency: 8, timeout: DAY };
+    let mut cluster = TestCluster::start().await?;
+    let started = Arc::new(Mutex::new(Vec::new()));
+    let noted = started.clone();
+    cluster.add_adapted_worker(|worker| {
+        worker.handle(KIND, move |attempt| {
+            noted.lock().push(attempt.job.project);
+            std::future::pending()
+        });
+    })?;
+    let count = |name: &str| started.lock().iter().filter(|project| *project == name).count();
+    for project in ["busy", "quiet"] {
+        let mut transaction = Transaction::default();
+        (0..100).for_each(|key| transaction.send_job(Job::new(KIND.name, project, &key.to_string(), &())));
+        transaction.commit(&cluster.workers[0].edge.cluster_room("test")).await?;
+        run_for(MINUTE / 6).await;
+        assert_eq!(count(project), 8, "{project}");
+    }
+    assert_eq!(count("busy"), 8);
+    Ok(())
+}
+
+#[tokio::test]
 async fn deleted_postponed_and_resumed_schedules_leave_only_the_jobs_that_count() -> Result<()> {
     let cluster = TestCluster::start().await?;
     cluster.add_room("lab").await?;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use conclave_budget::Turns;
 use conclave_client::{ClientError, UpdateKind};
 use conclave_proto::v1::event::Kind;
 use conclave_proto::v1::{ErrorReason, Event, WatchEntriesRequest};
-use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
@@ -22,7 +22,7 @@ const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 impl<V: View> Mirror<V> {
     /// Loads the view and keeps it up to date. Starts again after any failure, and never returns.
-    pub(super) async fn follow(&self, loading: &Semaphore) {
+    pub(super) async fn follow(&self, loading: &Turns) {
         loop {
             let ended = tokio::select! {
                 ended = Box::pin(self.watch(loading)) => ended,
@@ -32,7 +32,7 @@ impl<V: View> Mirror<V> {
             if let Err(error) = ended {
                 if error.reason == Some(ErrorReason::RoomNotFound) {
                     let mut present = self.view.write();
-                    *present = BoundedView::new(&self.room.actor.edge);
+                    *present = BoundedView::new(&self.room);
                     present.view.loaded(&self.local, 0);
                 }
                 tracing::debug!(room = &*self.room.name, %error, "the watch of a mirror ended");
@@ -51,8 +51,8 @@ impl<V: View> Mirror<V> {
     }
 
     /// Applies the events of one stream, which begins with a snapshot.
-    async fn watch(&self, loading: &Semaphore) -> Result<(), ClientError> {
-        let mut loading = loading.acquire().await.ok();
+    async fn watch(&self, loading: &Turns) -> Result<(), ClientError> {
+        let mut loading = Some(loading.take(&self.room.actor.project).await);
         let parent = self.room.path();
         let request = WatchEntriesRequest { parent, prefix: V::PREFIX.into(), progress: true, ..Default::default() };
         let client = self.room.actor.client()?;
@@ -64,7 +64,7 @@ impl<V: View> Mirror<V> {
                 opening.await?
             }
         };
-        let mut snapshot = BoundedView::new(&self.room.actor.edge);
+        let mut snapshot = BoundedView::new(&self.room);
         while let Some(update) = stream.next().await.transpose()? {
             let events = match update.kind {
                 // The view lacks the skipped changes until the snapshot that follows has arrived.
@@ -96,11 +96,11 @@ impl<V: View> Mirror<V> {
                     Some(Kind::EntrySnapshot(part)) => {
                         if part.part == 0 {
                             present.release();
-                            *snapshot = BoundedView::new(&self.room.actor.edge);
+                            *snapshot = BoundedView::new(&self.room);
                         }
                         part.entries.iter().for_each(|entry| snapshot.apply(&entry.key, Some(entry)));
                         if !part.more {
-                            *present = std::mem::replace(snapshot, BoundedView::new(&self.room.actor.edge));
+                            *present = std::mem::replace(snapshot, BoundedView::new(&self.room));
                             present.view.loaded(&self.local, event.revision);
                         }
                     }

@@ -5,17 +5,17 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_budget::{Budget, Held, Turns};
 use conclave_client::ClientError;
 use conclave_proto::v1::ErrorReason;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::{Mirror, View};
 use crate::slots::pause;
 use crate::{Room, unavailable};
 
-/// Maximum number of mirrors of one edge per gateway.
+/// Maximum number of mirrors of one edge per gateway. Other projects may add 60% to those of the first.
 const MAX_MIRRORS: usize = 20_000;
 /// Maximum number of mirrors that load at once. The limit keeps a restarted gateway from flooding the hosts.
 const MAX_LOADING: usize = 64;
@@ -30,12 +30,14 @@ pub struct Mirrors<V: View>(Arc<Registry<V>>);
 
 struct Registry<V: View> {
     open: Mutex<HashMap<RoomKey, Arc<Mirror<V>>>>,
-    loading: Semaphore,
+    places: Budget,
+    loading: Turns,
 }
 
 impl<V: View> Default for Mirrors<V> {
     fn default() -> Self {
-        Mirrors(Arc::new(Registry { open: Mutex::default(), loading: Semaphore::new(MAX_LOADING) }))
+        let (places, loading) = (Budget::for_one(MAX_MIRRORS), Turns::with_reserve(MAX_LOADING));
+        Mirrors(Arc::new(Registry { open: Mutex::default(), places, loading }))
     }
 }
 
@@ -59,12 +61,13 @@ impl<V: View> Mirrors<V> {
 
     pub(super) fn start(&self, room: Room) -> Result<Arc<Mirror<V>>, ClientError> {
         let mut open = self.0.open.lock();
-        if open.len() >= MAX_MIRRORS {
-            return Err(unavailable(format!("this gateway already serves {MAX_MIRRORS} rooms")));
-        }
+        let place = self.0.places.share(&room.actor.project, "").take(1);
+        let place = place.map_err(|_| {
+            unavailable(format!("the project has its share of the {MAX_MIRRORS} rooms that this gateway serves"))
+        })?;
         let mirror = open.entry(key_of(&room)).or_insert_with(|| {
             let mirror = Arc::new(Mirror::<V>::new(room));
-            tokio::spawn(self.0.clone().run(mirror.clone()));
+            tokio::spawn(self.0.clone().run(mirror.clone(), place));
             mirror
         });
         Ok(mirror.clone())
@@ -72,7 +75,7 @@ impl<V: View> Mirrors<V> {
 }
 
 impl<V: View> Registry<V> {
-    async fn run(self: Arc<Self>, mirror: Arc<Mirror<V>>) {
+    async fn run(self: Arc<Self>, mirror: Arc<Mirror<V>>, _place: Held) {
         let upkeep = async {
             V::upkeep(&mirror).await;
             pending::<()>().await;

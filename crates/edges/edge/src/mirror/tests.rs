@@ -76,12 +76,13 @@ fn room() -> Room {
         revocations: watch::channel(()).1,
         closing: Default::default(),
         finishing: Default::default(),
+        memory: conclave_budget::Memory::new(1 << 20),
         tls: false,
         meter: Arc::new(crate::Unmetered),
         clock: Arc::new(StoppedClock),
         outgoing: Arc::new(Outgoing::new(Default::default())),
     };
-    Edge::new("test", environment, Limits { mirror_bytes: 15_000, ..Limits::default() }).own_actor("shop").room("lab")
+    Edge::new("test", environment, Limits { mirror_bytes: 24_000, ..Limits::default() }).own_actor("shop").room("lab")
 }
 
 fn entry(key: &str, bytes: usize) -> Entry {
@@ -103,7 +104,7 @@ async fn view_sees_the_state_after_each_commit_of_a_batch_and_never_half_a_commi
         change(4, 5, "c", Some(1)),
         change(6, 7, "b", None),
     ];
-    mirror.apply(&events, 7, &mut BoundedView::new(&mirror.room.actor.edge));
+    mirror.apply(&events, 7, &mut BoundedView::new(&mirror.room));
     assert_eq!(*mirror.lock(), ["1:a", "2:", "5:bc", "7:c"]);
     assert_eq!(mirror.revision(), 7);
 }
@@ -115,7 +116,7 @@ async fn snapshot_replaces_the_view_with_its_last_part_and_inherits_its_budget()
         let snapshot = EntrySnapshot { entries: vec![entry(key, 4_000)], part, more };
         Event { kind: Some(Kind::EntrySnapshot(snapshot)), ..Default::default() }
     };
-    let mut snapshot = BoundedView::new(&mirror.room.actor.edge);
+    let mut snapshot = BoundedView::new(&mirror.room);
     mirror.apply(&[change(1, 0, "a", Some(9_000)), part(0, "x", true), part(0, "b", true)], 1, &mut snapshot);
     assert_eq!(mirror.read(Sizes::keys), "a");
     mirror.apply(&[part(1, "c", false)], 9, &mut snapshot);
@@ -125,18 +126,39 @@ async fn snapshot_replaces_the_view_with_its_last_part_and_inherits_its_budget()
 #[tokio::test]
 async fn entries_beyond_the_budget_of_the_room_or_the_gateway_are_omitted_until_space_is_free() {
     let edge = room().actor.edge;
-    let [mut first, mut second] = [(); 2].map(|()| BoundedView::<Sizes>::new(&edge));
+    let [mut first, mut second] =
+        ["one", "two"].map(|name| BoundedView::<Sizes>::new(&edge.own_actor("shop").room(name)));
     for view in [&mut first, &mut second] {
         ["a", "a", "b", "c"].iter().for_each(|key| view.apply(key, Some(&entry(key, 4_500))));
         assert!(!view.is_complete() && !view.is_worth_reloading());
     }
     assert_eq!([first.view.keys(), second.view.keys()], ["ab", "a"]);
+    let mut of_another_project = BoundedView::<Sizes>::new(&edge.own_actor("other").room("lab"));
+    of_another_project.apply("a", Some(&entry("a", 3_000)));
+    assert!(of_another_project.is_complete());
+    drop(of_another_project);
     first.apply("a", Some(&entry("a", 9_000)));
     assert_eq!(first.view.keys(), "b", "an omitted write leaves no older value");
     assert!(second.is_worth_reloading());
     second.apply("a", None);
     drop(first);
-    assert_eq!(edge.0.mirror_budget.used_bytes(), 0);
+    assert_eq!(edge.0.mirror_budget.used(), 0);
+}
+
+#[tokio::test]
+async fn entries_count_in_the_memory_of_the_gateway_and_are_omitted_while_it_is_used_up() {
+    let room = room();
+    let memory = room.actor.edge.0.environment.memory.budget();
+    let mut view = BoundedView::<Sizes>::new(&room);
+    view.apply("a", Some(&entry("a", 4_000)));
+    assert!(view.is_complete() && memory.used() > 4_000);
+    let requests = memory.share("shop", "ada").charge(memory.limit());
+    view.apply("b", Some(&entry("b", 1_000)));
+    assert!(!view.is_complete() && !view.is_worth_reloading());
+    drop(requests);
+    assert!(view.is_worth_reloading());
+    drop(view);
+    assert_eq!(memory.used(), 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_client::{EventStream, Update, UpdateKind};
+use conclave_edge::budget::{Charge, Footprint};
 use conclave_proto::v1::{ErrorReason, Topic, WatchRoomRequest};
 use http::Response;
 use http::request::Parts;
@@ -29,6 +30,8 @@ use crate::web::{self, Body};
 use snapshot::Snapshot;
 use visibility::NamedEvent;
 
+/// The HTTP/2 window of a stream that the edge reads from its gateway.
+const STREAM_WINDOW_BYTES: usize = 1 << 20;
 /// Time between two checks of the caller's key. A revocation must end streams within two seconds.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Idle time after which the gateway sends an empty batch, so that proxies do not close the stream.
@@ -54,8 +57,10 @@ struct Feed {
     greeting: Option<NamedEvent>,
     snapshot: Snapshot,
     stream: EventStream<WatchRoomRequest>,
+    /// Counts what `stream` may buffer while the client has not taken the last batch.
+    backlog: Charge,
     checks: Interval,
-    _permits: [OwnedSemaphorePermit; 2],
+    _permits: (OwnedSemaphorePermit, conclave_edge::budget::Held),
 }
 
 pub(super) async fn open(caller: Arc<Caller>, name: &str, request: &Parts) -> Result<Response<Body>> {
@@ -82,7 +87,7 @@ impl Feed {
         let too_many = format!("a meshwork has at most {MAX_EVENT_STREAMS} event streams at one gateway; close one");
         let feeds = if caller.is_spectator { &meshwork.mirror.spectator_feeds } else { &meshwork.mirror.feeds };
         let feed = feeds.clone().try_acquire_owned().map_err(|_| Error::new(Code::LimitReached, too_many))?;
-        let _permits = [feed, caller.begin_waiting()?];
+        let _permits = (feed, caller.begin_waiting()?);
         let (after_revision, greeting, snapshot) = match start {
             Start::After(revision) => (revision, None, Snapshot::default()),
             Start::Recent(revisions) => {
@@ -103,11 +108,19 @@ impl Feed {
         };
         let mut checks = interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Ok(Box::new(Feed { caller, meshwork, greeting, snapshot, stream, checks, _permits }))
+        let backlog = Footprint::current().waiting();
+        Ok(Box::new(Feed { caller, meshwork, greeting, snapshot, stream, backlog, checks, _permits }))
     }
 
     /// Returns the next events, or an empty batch as a keep-alive. An error ends the stream.
     async fn next(&mut self) -> Result<Batch> {
+        self.backlog.set(0);
+        let batch = self.wait_for_batch().await?;
+        self.backlog.set(STREAM_WINDOW_BYTES);
+        Ok(batch)
+    }
+
+    async fn wait_for_batch(&mut self) -> Result<Batch> {
         if let Some(entries) = self.snapshot.next_page(&self.meshwork.room).await? {
             self.caller.check_key().await?;
             let records = visibility::records("record", &entries, &self.caller.membership(&self.meshwork)?);

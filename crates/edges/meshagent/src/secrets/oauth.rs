@@ -63,6 +63,7 @@ pub async fn request_token(connection: &Connection, content: &Content) -> Result
     let code = String::from_utf8_lossy(&code);
     let mut form = vec![("grant_type", "authorization_code"), ("code", &code), ("redirect_uri", redirect_uri)];
     form.extend(verifier.as_deref().map(|verifier| ("code_verifier", verifier)));
+    let _turn = connection.shared.edge.outgoing_turn(&connection.caller.project).await;
     let tokens = client.redeem(connection.shared.edge.outgoing(), &form).await?.ok_or_else(|| {
         Error::new(Code::PermissionDenied, "the token endpoint refused the code with invalid_grant: ask again")
     })?;
@@ -133,6 +134,7 @@ impl Arguments {
             client.client_secret = Some(String::from_utf8_lossy(&secret.value).trim().to_owned());
         }
         if let Some(server) = self.connector.server_url.as_ref().filter(|_| client.check().is_err()) {
+            let _turn = connection.shared.edge.outgoing_turn(&connection.caller.project).await;
             Box::pin(discovery::complete(connection.shared.edge.outgoing(), &mut client, server, redirect_uri)).await?;
         }
         client.check().map(|()| client)

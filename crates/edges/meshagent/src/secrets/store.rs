@@ -57,6 +57,10 @@ pub struct Entry {
 }
 
 impl Store {
+    pub fn project(&self) -> &str {
+        &self.actor.project
+    }
+
     /// Opens the store of any owner. The caller of this function checks the permission.
     pub fn new(connection: &Connection, owner: &str, delegate: Option<&str>) -> Result<Store> {
         for name in delegate.into_iter().chain([owner]) {

@@ -266,7 +266,8 @@ impl Store<'_> {
     }
 
     async fn copy_document(&self, from: &str, target: &Store<'_>, to: &str, existing: Existing) -> Result<()> {
-        let updates = sync::updates_of(&self.shared.sync, self.read_document(from).await?).await?;
+        let updates =
+            sync::updates_of(&self.shared.sync, &self.room.actor.project, self.read_document(from).await?).await?;
         target.clear_document(to, existing).await?;
         for update in updates {
             let push =

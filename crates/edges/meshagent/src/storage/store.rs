@@ -127,7 +127,8 @@ impl<'a> Store<'a> {
             return Err(not_found(path));
         }
         self.grants.document_access(path)?;
-        Box::pin(sync::state(&self.shared.sync, &self.room.actor.client()?, &self.document_name(path))).await
+        let actor = &self.room.actor;
+        Box::pin(sync::state(&self.shared.sync, &actor.project, &actor.client()?, &self.document_name(path))).await
     }
 
     /// Checks that a URL can serve the path to the caller.

@@ -170,6 +170,7 @@ async fn download(Call { connection, .. }: &Call, mut url: String) -> Result<Byt
     connection.grants.require("agents", "call")?;
     let edge = &connection.shared.edge;
     edge.require_effects().await?;
+    let _turn = edge.outgoing_turn(&connection.caller.project).await;
     let failed =
         |cause: &dyn std::fmt::Display| Error::new(Code::OperationFailed, format!("the download has failed: {cause}"));
     for _ in 0..=MAX_REDIRECTS {

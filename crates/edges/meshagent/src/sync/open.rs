@@ -100,7 +100,7 @@ async fn prepare<'a>(target: &'a Target, slot: &Slot, start: Start, known: Clock
         read => read?,
     };
     let vector = known.clone();
-    let loading = shared.compute(move || {
+    let loading = target.compute(move || {
         let snapshot = Snapshot::load(&updates).map_err(unreadable)?;
         let (whole, clocks) = (snapshot.state().map_err(unreadable)?, snapshot.clocks().map_err(unreadable)?);
         Ok((diff(&whole, &vector).map_err(unreadable)?, whole, clocks, schemas::stored(&snapshot)?))
@@ -116,7 +116,7 @@ async fn prepare<'a>(target: &'a Target, slot: &Slot, start: Start, known: Clock
     }
     // An outline that was ahead of the host before the read belongs to a deleted document.
     let is_current = !outlined.is_empty() && outlined.iter().all(|(client, clock)| clocks.get(client) >= Some(clock));
-    let outline = slot.take().filter(|_| is_current).map_or_else(|| shared.new_outline(), Ok)?;
+    let outline = slot.take().filter(|_| is_current).map_or_else(|| shared.new_outline(target), Ok)?;
     outline.add(vec![whole]).await?;
     *slot = Some(outline.clone());
     let writer = Writer::new(target, outline, Author { schema: enforced, clocks: known }, reader.revision());
@@ -141,7 +141,7 @@ async fn settle_schema(
     if target.access == Access::Edit {
         let (whole, schema) = (whole.clone(), schema.clone());
         let write = move || store_schema(&[whole], &schema, YjsClient(random().into())).map_err(unreadable);
-        target.push(&[target.connection.shared.sync.compute(write).await?]).await?;
+        target.push(&[target.compute(write).await?]).await?;
     }
     Ok(schema)
 }
@@ -192,9 +192,7 @@ async fn forward(
 async fn send(output: &Output, target: &Target, mut schema: Option<&Value>, update: Bytes) -> Result<()> {
     let parts = match update.len() {
         ..=MAX_CHUNK_BYTES => vec![update],
-        _ => {
-            target.connection.shared.sync.compute(move || split(&update, MAX_UPDATE_BYTES).map_err(unreadable)).await?
-        }
+        _ => target.compute(move || split(&update, MAX_UPDATE_BYTES).map_err(unreadable)).await?,
     };
     for part in parts {
         let headers = match schema.take() {

@@ -4,14 +4,14 @@
 //! the outline has whatever any editor can refer to, and nothing that is not durable.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use conclave_document::UpdateError;
 use conclave_document::tree::Outline;
+use conclave_edge::budget::{Budget, Held, Turns};
 use conclave_types::Clocks;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 
 use super::target::Target;
 use super::unreadable;
@@ -19,7 +19,7 @@ use crate::error::{Code, Error, Result};
 
 /// Maximum memory of one document's outline.
 const MAX_OUTLINE_BYTES: usize = 256 << 20;
-/// Memory of all outlines at which a gateway opens no further document for editing.
+/// Memory of all outlines. Beyond its share, a project opens no further document for editing.
 const MAX_TOTAL_BYTES: usize = 1 << 30;
 /// Maximum number of documents that are loaded into memory at once.
 const MAX_COMPUTATIONS: usize = 4;
@@ -33,8 +33,8 @@ pub type Slot = Mutex<Option<SharedOutline>>;
 pub struct Shared {
     /// By project and resource name.
     slots: parking_lot::Mutex<HashMap<(String, String), Weak<Slot>>>,
-    total_bytes: Arc<AtomicUsize>,
-    computations: Arc<Semaphore>,
+    total_bytes: Budget,
+    computations: Turns,
 }
 
 #[derive(Clone)]
@@ -43,13 +43,13 @@ pub struct SharedOutline(Arc<Mutex<Accounted>>);
 /// An outline whose memory counts in `total_bytes`.
 struct Accounted {
     outline: Outline,
-    total_bytes: Arc<AtomicUsize>,
+    bytes: Held,
 }
 
 impl Default for Shared {
     fn default() -> Shared {
-        let computations = Arc::new(Semaphore::new(MAX_COMPUTATIONS));
-        Shared { slots: Default::default(), total_bytes: Arc::default(), computations }
+        let (total_bytes, computations) = (Budget::new(MAX_TOTAL_BYTES), Turns::new(MAX_COMPUTATIONS));
+        Shared { slots: Default::default(), total_bytes, computations }
     }
 }
 
@@ -67,21 +67,23 @@ impl Shared {
         slot
     }
 
-    pub(super) fn new_outline(&self) -> Result<SharedOutline> {
-        if self.total_bytes.load(Ordering::Relaxed) >= MAX_TOTAL_BYTES {
-            let text = format!("this gateway's open documents take {MAX_TOTAL_BYTES} bytes: close some, or try later");
-            return Err(Error::new(Code::OperationFailed, text));
-        }
-        let outline = Accounted { outline: Outline::default(), total_bytes: self.total_bytes.clone() };
+    pub(super) fn new_outline(&self, target: &Target) -> Result<SharedOutline> {
+        let caller = &target.connection.caller;
+        let bytes = self.total_bytes.share(&caller.project, &caller.name).take(1).map_err(|whose| {
+            let text = format!("the {whose}'s open documents take its share of {MAX_TOTAL_BYTES} bytes: close some");
+            Error::new(Code::OperationFailed, text)
+        })?;
+        let outline = Accounted { outline: Outline::default(), bytes };
         Ok(SharedOutline(Arc::new(Mutex::new(outline))))
     }
 
     /// Runs work on a whole document without holding up other tasks.
     pub(super) async fn compute<T: Send + 'static>(
         &self,
+        project: &str,
         work: impl FnOnce() -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let permit = self.computations.clone().acquire_owned().await;
+        let permit = self.computations.take(project).await;
         run(usize::MAX, move || {
             let _permit = permit;
             work()
@@ -95,10 +97,9 @@ impl SharedOutline {
     pub async fn add(&self, updates: Vec<Bytes>) -> Result<()> {
         let mut shared = self.0.clone().lock_owned().await;
         run(size(&updates), move || {
-            let before = shared.outline.bytes();
             let added = updates.iter().try_for_each(|update| shared.outline.add(update, MAX_OUTLINE_BYTES));
-            shared.total_bytes.fetch_add(shared.outline.bytes(), Ordering::Relaxed);
-            shared.total_bytes.fetch_sub(before, Ordering::Relaxed);
+            let bytes = shared.outline.bytes();
+            shared.bytes.set(bytes);
             added.map_err(|error| match error {
                 UpdateError::TooLarge { limit, .. } => {
                     unreadable(format!("its index exceeds {limit} bytes; use several documents"))
@@ -121,12 +122,6 @@ impl SharedOutline {
 
     pub async fn clocks(&self) -> Clocks {
         self.0.lock().await.outline.clocks().clone()
-    }
-}
-
-impl Drop for Accounted {
-    fn drop(&mut self) {
-        self.total_bytes.fetch_sub(self.outline.bytes(), Ordering::Relaxed);
     }
 }
 

@@ -99,5 +99,5 @@ async fn read_document(target: &Target, path: &str) -> Result<Option<Arc<Schema>
         Err(error) if error.code == Code::NotFound => return Ok(None),
         read => read?.1,
     };
-    target.connection.shared.sync.compute(move || stored(&Snapshot::load(&updates).map_err(super::unreadable)?)).await
+    target.compute(move || stored(&Snapshot::load(&updates).map_err(super::unreadable)?)).await
 }

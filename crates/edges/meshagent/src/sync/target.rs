@@ -49,6 +49,11 @@ impl Target {
         Err(Error::new(Code::PermissionDenied, text))
     }
 
+    /// Runs work on the whole document in its project's turn.
+    pub async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+        self.connection.shared.sync.compute(&self.connection.caller.project, work).await
+    }
+
     /// Returns a reader of the document's future updates, and its stored ones.
     pub async fn read(&self) -> Result<(DocumentReader, Vec<Bytes>)> {
         let opened = Box::pin(DocumentReader::open(&self.connection.client, &self.name, RECONNECT_FOR));
@@ -60,7 +65,7 @@ impl Target {
     pub async fn create(&self, schema: Option<Arc<Schema>>, json: Option<Value>) -> Result<bool> {
         self.require_edit()?;
         let schema = schemas::first(self, schema).await?;
-        let updates = self.connection.shared.sync.compute(move || first_updates(&schema, json.as_ref())).await?;
+        let updates = self.compute(move || first_updates(&schema, json.as_ref())).await?;
         let fits = updates.iter().map(Bytes::len).sum::<usize>() <= MAX_CREATION_BYTES;
         let (atomic, rest) = updates.split_at(if fits { updates.len() } else { 1 });
         let absent = commit_condition::Kind::Document(v1::DocumentRevision { name: self.name.clone(), revision: 0 });

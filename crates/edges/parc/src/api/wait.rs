@@ -30,7 +30,7 @@ enum End {
 
 pub async fn wait(visit: &Visit, query: &Query, token: Option<&str>) -> Result {
     let started = Instant::now();
-    let _permit = visit.shared.edge.acquire_wait_permit()?;
+    let _permit = visit.shared.edge.acquire_wait_permit(&visit.room.actor.project, &visit.room.name)?;
     let agent = visit.touch_agent(query.text("agent").map(str::to_owned)).await?;
     let agent = agent.as_ref();
     let condition = condition_of(query)?;

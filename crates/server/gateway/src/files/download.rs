@@ -26,7 +26,7 @@ pub async fn read(objects: Option<&FileObjects>, call: &Call<'_>, request: Run) 
     }
     let location = response.file.as_ref().and_then(|file| file.object.clone()).unwrap_or_default();
     let objects = objects.filter(|_| location.store == STORE).ok_or_else(not_configured)?;
-    let _permit = objects.admit()?;
+    let _permit = objects.admit(call.caller)?;
     let length = if length == 0 { DEFAULT_READ_BYTES } else { length };
     let wanted = offset..offset.saturating_add(length.into());
     let mut reads = Vec::new();

@@ -6,20 +6,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_admission::{Budget, Held};
 use conclave_cluster::TableWatch;
 use conclave_network::WarningRateLimiter;
 use conclave_objects::{ObjectError, Objects};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ErrorReason, StoredPart};
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::auth::Caller;
 use crate::core::Core;
 
 /// The name under which rooms record the configured store.
 pub const STORE: &str = "default";
 /// Maximum number of calls that wait for the store. Each holds up to 2 MiB, and a slow store must leave the gateway's
-/// memory and its limit on calls to other work.
+/// memory and its limit on calls to other work. Other participants may add 60% to those of the first.
 const MAX_TRANSFERS: usize = 128;
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// Number of parts that stay in memory after a read of a range, because the next read often wants the next range.
@@ -31,7 +32,7 @@ pub struct FileObjects {
     pub(super) core: Arc<Core>,
     store: Objects,
     table: TableWatch,
-    transfers: Arc<Semaphore>,
+    transfers: Budget,
     warnings: Arc<WarningRateLimiter>,
     kept: Arc<Mutex<VecDeque<(String, Bytes)>>>,
 }
@@ -51,14 +52,15 @@ impl FileObjects {
             store: core.options.objects.clone()?,
             core: core.clone(),
             table: table.clone(),
-            transfers: Arc::new(Semaphore::new(MAX_TRANSFERS)),
+            transfers: Budget::for_one(MAX_TRANSFERS),
             warnings: Arc::default(),
             kept: Arc::default(),
         })
     }
 
-    pub(super) fn admit(&self) -> Result<OwnedSemaphorePermit, ApiError> {
-        self.transfers.clone().try_acquire_owned().map_err(|_| ApiError::overloaded(RETRY_AFTER))
+    pub(super) fn admit(&self, caller: &Caller) -> Result<Held, ApiError> {
+        let share = self.transfers.share(caller.project().as_str(), caller.claims.participant.as_str());
+        share.take(1).map_err(|_| ApiError::overloaded(RETRY_AFTER))
     }
 
     /// Writes a part under a new name, so that no other attempt can change or delete its object.

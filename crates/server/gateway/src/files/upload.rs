@@ -41,7 +41,7 @@ pub async fn part(objects: Option<&FileObjects>, call: &Call<'_>, request: Run) 
     let Some((objects, prefix)) = objects.cloned().zip(prefix) else {
         return call.forward_to_room(request, &UploadPartRequest::METHOD).await;
     };
-    let permit = objects.admit()?;
+    let permit = objects.admit(call.caller)?;
     let caller = call.caller.clone();
     let onward = call.onward.clone();
     // The task outlives a cancelled call. Otherwise a client could leave objects that no quota counts.

@@ -37,7 +37,7 @@ struct Session<'a> {
 
 pub async fn serve(server: Arc<Server>, mut wire: Wire, peer: IpAddr) {
     // The permit only shows the connection in the metrics, because the listener has a lower limit.
-    let _counted = server.edge.acquire_wait_permit();
+    let _counted = server.edge.acquire_wait_permit("", "");
     let greeting = format!("220 {} ESMTP Conclave\r\n", server.options.domains.host_name());
     if wire.write(&greeting).await.is_err() {
         return;

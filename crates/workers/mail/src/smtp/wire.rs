@@ -1,15 +1,14 @@
 //! Reads and writes one SMTP connection, within limits for size and time.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_edge::budget::{Held, Share};
 use conclave_network::Connection;
 use conclave_tls::ServerTls;
 use conclave_types::mail::MAX_MAIL_BYTES;
 use smtp_proto::request::receiver::DataReceiver;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -36,18 +35,18 @@ pub struct End(pub Option<Reply>);
 /// A mail's bytes, and their share of the gateway's memory.
 pub struct Content {
     pub bytes: Bytes,
-    _memory: Vec<OwnedSemaphorePermit>,
+    _memory: Held,
 }
 
 pub struct Wire {
     stream: BufReader<Box<dyn Connection>>,
-    memory: Arc<Semaphore>,
+    memory: Share,
     closing: CancellationToken,
     commands_deadline: Instant,
 }
 
 impl Wire {
-    pub fn new(stream: Box<dyn Connection>, memory: Arc<Semaphore>, closing: CancellationToken) -> Wire {
+    pub fn new(stream: Box<dyn Connection>, memory: Share, closing: CancellationToken) -> Wire {
         Wire { stream: BufReader::new(stream), memory, closing, commands_deadline: Instant::now() + COMMANDS_TIMEOUT }
     }
 
@@ -77,7 +76,7 @@ impl Wire {
         let mut receiver = DataReceiver::new();
         // The receiver knows a dot only after a line end, so it must see that of the command.
         receiver.ingest(&mut b"\r\n".iter(), &mut Vec::new());
-        let (mut mail, mut memory, mut refusal) = (Vec::new(), Vec::new(), None);
+        let (mut mail, mut memory, mut refusal) = (Vec::new(), self.memory.charge(0), None);
         let (start, mut read_bytes, mut ended) = (Instant::now(), 0_usize, false);
         while !ended {
             let earned = Duration::from_secs((read_bytes / MIN_BYTES_PER_SECOND) as u64);
@@ -92,9 +91,9 @@ impl Wire {
             }
             // Before the end, the last byte can be the CR after the final dot.
             let size = mail.len().saturating_sub(usize::from(!ended));
-            refusal = refusal.or_else(|| self.reserve(size, &mut memory).err());
+            refusal = refusal.or_else(|| Wire::reserve(size, &mut memory).err());
             if refusal.is_some() {
-                (mail, memory) = (Vec::new(), Vec::new());
+                (mail, memory) = (Vec::new(), self.memory.charge(0));
             }
         }
         Ok(refusal.map_or_else(|| Ok(Content { bytes: mail.into(), _memory: memory }), Err))
@@ -128,16 +127,12 @@ impl Wire {
         }
     }
 
-    /// Adds permits until they cover `size`. Does not wait, because half-received mails would wait for each other.
-    fn reserve(&self, size: usize, permits: &mut Vec<OwnedSemaphorePermit>) -> Result<(), Reply> {
-        const STEP_BYTES: usize = 16 << 10;
+    /// Grows `memory` to `size`. Does not wait, because half-received mails would wait for each other.
+    fn reserve(size: usize, memory: &mut Held) -> Result<(), Reply> {
         if size > MAX_MAIL_BYTES {
             return Err(TOO_LARGE);
         }
-        while permits.len() * STEP_BYTES < size {
-            permits.push(self.memory.clone().try_acquire_many_owned(STEP_BYTES as u32).map_err(|_| NO_MEMORY)?);
-        }
-        Ok(())
+        memory.grow(size.saturating_sub(memory.amount())).map_err(|_| NO_MEMORY)
     }
 
     /// Returns at least one unread byte.

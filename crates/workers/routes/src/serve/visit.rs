@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_edge::budget::Held;
 use conclave_edge::{Account, Actor, Body, Caller, refusal, web};
 use conclave_proto::v1::{CredentialKind, Route};
 use futures::StreamExt;
@@ -12,7 +13,6 @@ use http::request::Parts;
 use http::{HeaderValue, Response, StatusCode, header};
 use http_body::Body as _;
 use http_body_util::{BodyExt, StreamBody};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
@@ -47,7 +47,7 @@ pub struct Visit {
     pub request_mark: Option<Arc<()>>,
     /// True if a cookie has named the caller.
     pub has_login: bool,
-    _permit: OwnedSemaphorePermit,
+    _permit: Held,
 }
 
 /// The clients that a target serves.
@@ -63,13 +63,7 @@ pub enum Audience {
 }
 
 impl Visit {
-    pub(super) fn new(
-        shared: Arc<Shared>,
-        record: Record,
-        head: Parts,
-        path: String,
-        permit: OwnedSemaphorePermit,
-    ) -> Box<Visit> {
+    pub(super) fn new(shared: Arc<Shared>, record: Record, head: Parts, path: String, permit: Held) -> Box<Visit> {
         let Record { project, route } = record;
         let owner = shared.edge.own_actor(&project);
         let account = shared.edge.account(&project, &route.room, "");
@@ -103,14 +97,6 @@ impl Visit {
     /// Acts with the caller's permissions, or for a public target with all.
     pub fn actor(&self) -> Actor {
         self.caller.as_ref().map_or_else(|| self.owner.clone(), Caller::actor)
-    }
-
-    /// Reads a whole body. It counts against the gateway's budget until the permit is dropped.
-    pub async fn read(&self, body: Body, limit: usize) -> Result<(Bytes, OwnedSemaphorePermit)> {
-        let most = body.size_hint().upper().unwrap_or(u64::MAX).min(limit as u64);
-        let permit = self.shared.buffers.clone().try_acquire_many_owned(most as u32);
-        let permit = permit.map_err(|_| Failure::unavailable("the gateway is busy: try again"))?;
-        Ok((web::read_body(body, limit).await?, permit))
     }
 
     /// Completes when the answer must end, because the gateway stops or the credential has ended.

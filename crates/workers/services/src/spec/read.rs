@@ -1,9 +1,9 @@
 //! Turns a user's text into a spec, within bounds on time and memory.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_edge::budget::Turns;
 use conclave_edge::refusal;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{Service, ServiceSource};
@@ -11,7 +11,7 @@ use conclave_records::Result;
 use conclave_records::fields::{check_size, invalid};
 use minijinja::{Environment, ErrorKind};
 use serde_json::{Value, json};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 use super::{Mount, Spec, Storage, TemplateVariable};
 
@@ -35,28 +35,33 @@ const SERVICE: &str = "Service";
 const TEMPLATE: &str = "ServiceTemplate";
 
 /// Reads texts on threads of their own, so that a bad one harms no other request.
-pub struct Reader(Arc<Semaphore>);
+pub struct Reader(Turns);
 
 impl Default for Reader {
     fn default() -> Reader {
-        Reader(Arc::new(Semaphore::new(THREADS)))
+        Reader(Turns::new(THREADS))
     }
 }
 
 impl Reader {
     /// Returns a checked spec, or a rendered template, whose values may be missing.
-    pub async fn render(&self, source: ServiceSource) -> Result<Spec> {
-        self.run(if source.template { read } else { install }, source).await
+    pub async fn render(&self, project: &str, source: ServiceSource) -> Result<Spec> {
+        self.run(project, if source.template { read } else { install }, source).await
     }
 
     /// Returns the checked spec to store.
-    pub async fn install(&self, source: ServiceSource) -> Result<Spec> {
-        self.run(install, source).await
+    pub async fn install(&self, project: &str, source: ServiceSource) -> Result<Spec> {
+        self.run(project, install, source).await
     }
 
     #[expect(clippy::disallowed_methods, reason = "the stacks of the runtime are too small for a deep template")]
-    async fn run(&self, work: fn(&ServiceSource) -> Result<Spec>, source: ServiceSource) -> Result<Spec> {
-        let permit = self.0.clone().acquire_owned().await;
+    async fn run(
+        &self,
+        project: &str,
+        work: fn(&ServiceSource) -> Result<Spec>,
+        source: ServiceSource,
+    ) -> Result<Spec> {
+        let permit = self.0.take(project).await;
         let (tx, rx) = oneshot::channel();
         let started = std::thread::Builder::new().name("spec-reader".into()).stack_size(STACK_BYTES).spawn(move || {
             let _ = tx.send(work(&source));

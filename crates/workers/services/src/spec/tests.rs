@@ -15,7 +15,7 @@ container:
 ";
 
 fn install(source: &ServiceSource) -> conclave_records::Result<Spec> {
-    futures::executor::block_on(Reader::default().install(source.clone()))
+    futures::executor::block_on(Reader::default().install("shop", source.clone()))
 }
 
 fn spec(text: &str) -> Result<String, String> {

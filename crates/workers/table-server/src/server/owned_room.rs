@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_edge::Outcome;
+use conclave_edge::budget::Turn;
 use conclave_proto::internal::v1::engine_input::Kind as Input;
 use conclave_proto::internal::v1::engine_output::Kind as Output;
 use conclave_proto::internal::v1::{DatabaseHead, EngineOutcome, TableCall, TableReply};
 use conclave_proto::methods::Method;
 use http::HeaderMap;
 use prost::Message;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
@@ -32,7 +32,7 @@ pub(super) struct OwnedRoom {
     engine: Engine,
     snapshots_due: Vec<String>,
     has_garbage: bool,
-    _slot: OwnedSemaphorePermit,
+    _slot: Turn,
 }
 
 /// The result of a call in the engine.
@@ -49,7 +49,7 @@ impl OwnedRoom {
         let now = Instant::now();
         let receipts =
             if Box::pin(storage.has_receipts()).await? { Receipts::inherited(now) } else { Receipts::none(now) };
-        let slot = wait_for_slot(tenure).await?;
+        let slot = wait_for_slot(tenure, &call.project).await;
         let mut engine = Engine::start(&tenure.options).map_err(|error| {
             warn!(%error, "conclave-tables cannot be started");
             Failure::Repeat(unavailable(format!("conclave-tables cannot be started: {error}")))
@@ -160,14 +160,14 @@ impl OwnedRoom {
     }
 }
 
-async fn wait_for_slot(tenure: &Tenure) -> Result<OwnedSemaphorePermit, Failure> {
-    let mut acquiring = std::pin::pin!(tenure.slots.clone().acquire_owned());
+async fn wait_for_slot(tenure: &Tenure, project: &str) -> Turn {
+    let mut acquiring = std::pin::pin!(tenure.slots.take(project));
     loop {
-        if tenure.slots.available_permits() == 0 {
+        if tenure.slots.is_full() {
             tenure.slot_wanted.notify_one();
         }
         if let Ok(slot) = timeout(SLOT_REMINDER, &mut acquiring).await {
-            return slot.map_err(|_| Failure::Repeat(unavailable("the table server is stopping")));
+            return slot;
         }
     }
 }

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::{fs, io};
 
+use conclave_edge::budget::{Held, Share};
 use tempfile::TempDir;
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::owned_room::OwnedRoom;
 use super::{Failure, Tenure};
@@ -18,17 +18,17 @@ pub(super) const PREFIX: &str = "parked-";
 /// A folder with spools. Dropping it removes them.
 pub(super) struct Parked {
     pub folder: TempDir,
-    _space: OwnedSemaphorePermit,
+    _space: Held,
 }
 
 impl Parked {
     /// Ends a room's engine. Returns `None` if it had no spools, or if they cannot be kept.
-    pub async fn take_from(mut room: OwnedRoom, tenure: &Tenure) -> Option<Parked> {
+    pub async fn take_from(mut room: OwnedRoom, tenure: &Tenure, space: &Share) -> Option<Parked> {
         let folder = tempfile::tempdir_in(&tenure.options.cache).ok()?;
         room.park_spools(folder.path()).await.ok()?;
         let files = folder.path().read_dir().ok()?;
         let bytes: u64 = files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).sum();
-        let space = tenure.parking_mib.clone().try_acquire_many_owned(bytes.div_ceil(1 << 20) as u32).ok()?;
+        let space = space.take(bytes.div_ceil(1 << 20) as usize).ok()?;
         (bytes > 0).then_some(Parked { folder, _space: space })
     }
 }

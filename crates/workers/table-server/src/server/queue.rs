@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_client::{CallSender, ClientError};
+use conclave_edge::budget::{Held, Share};
 use conclave_edge::{Outcome, refusal};
 use conclave_proto::internal::v1::{TableCall, TableReply};
 use conclave_proto::methods::Method;
@@ -12,7 +13,7 @@ use conclave_proto::v1::CallItem;
 use futures::FutureExt;
 use http::HeaderMap;
 use prost::Message;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, info};
@@ -24,6 +25,10 @@ use super::{Failure, Tenure};
 /// Maximum number and total size of the calls that wait in one room.
 const MAX_WAITING: usize = 256;
 const MAX_WAITING_BYTES: usize = 64 << 20;
+/// Maximum size of the calls that wait in all rooms of a server.
+pub(super) const MAX_SERVER_BYTES: usize = 256 << 20;
+/// Estimated memory of a waiting call, without its request.
+const CALL_BYTES: usize = 4 << 10;
 /// Time without a call after which a room's engine ends. Its spools last as long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// Time without snapshots after one was refused, so that a room near its quota can still delete rows.
@@ -36,15 +41,17 @@ pub struct Request {
 }
 
 pub struct Queue {
-    tx: mpsc::Sender<(Request, OwnedSemaphorePermit)>,
-    bytes: Arc<Semaphore>,
+    tx: mpsc::Sender<(Request, Held)>,
+    bytes: Share,
 }
 
 impl Queue {
-    pub(super) fn start(tenure: Arc<Tenure>, tasks: &mut JoinSet<()>) -> Queue {
+    /// Starts the queue of the room that `call` names.
+    pub(super) fn start(tenure: Arc<Tenure>, call: &TableCall, tasks: &mut JoinSet<()>) -> Queue {
         let (tx, rx) = mpsc::channel(MAX_WAITING);
-        tasks.spawn(serve(tenure, rx));
-        Queue { tx, bytes: Arc::new(Semaphore::new(MAX_WAITING_BYTES)) }
+        let [bytes, parking] = [&tenure.calls, &tenure.parking_mib].map(|all| all.share(&call.project, &call.room_uid));
+        tasks.spawn(serve(tenure, parking, rx));
+        Queue { tx, bytes }
     }
 
     pub fn is_open(&self) -> bool {
@@ -52,8 +59,9 @@ impl Queue {
     }
 
     pub fn push(&self, request: Request) {
-        match (self.tx.try_reserve(), self.bytes.clone().try_acquire_many_owned(request.call.request.len() as u32)) {
-            (Ok(place), Ok(bytes)) => place.send((request, bytes)),
+        let bytes = self.bytes.take(CALL_BYTES + request.call.request.len()).ok();
+        match (self.tx.try_reserve(), bytes.filter(|_| self.bytes.used() <= MAX_WAITING_BYTES)) {
+            (Ok(place), Some(bytes)) => place.send((request, bytes)),
             // An earlier attempt may have taken effect, so only a first attempt can be refused.
             _ if request.call.repeated || !self.is_open() => request.output.fail(0, "the room's queue is full"),
             _ => reply(request.output, &error_reply(&refusal(ApiError::overloaded(Duration::from_secs(1))))),
@@ -61,22 +69,26 @@ impl Queue {
     }
 }
 
-async fn serve(tenure: Arc<Tenure>, mut requests: mpsc::Receiver<(Request, OwnedSemaphorePermit)>) {
+async fn serve(tenure: Arc<Tenure>, parking: Share, mut requests: mpsc::Receiver<(Request, Held)>) {
     let mut owned: Option<OwnedRoom> = None;
     let mut parked: Option<Parked> = None;
     let mut snapshots_from = Instant::now();
     loop {
+        let mut next = Box::pin(async {
+            let request = timeout(IDLE_TIMEOUT, requests.recv()).await.ok()??;
+            Some((request, tenure.running.take(parking.project()).await))
+        });
         let next = tokio::select! {
             biased;
             () = tenure.slot_wanted.notified(), if owned.is_some() => {
                 if let Some(room) = owned.take() {
-                    parked = Box::pin(Parked::take_from(room, &tenure)).await;
+                    parked = Box::pin(Parked::take_from(room, &tenure, &parking)).await;
                 }
-                continue;
+                next.await
             }
-            next = timeout(IDLE_TIMEOUT, requests.recv()) => next,
+            next = &mut next => next,
         };
-        let Ok(Some((mut request, _bytes))) = next else { return };
+        let Some(((mut request, _bytes), _turn)) = next else { return };
         if request.output.closed().now_or_never().is_some() {
             continue;
         }

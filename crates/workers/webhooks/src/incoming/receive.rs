@@ -10,6 +10,7 @@ use axum::extract::{Request, State};
 use axum::routing::post;
 use bytes::Bytes;
 use conclave_client::ClientError;
+use conclave_edge::budget::{Budget, Charge, Footprint, Held};
 use conclave_edge::{Body, Edge, HttpService, Peer, refusal, web};
 use conclave_proto::v1::{IncomingWebhook, WebhookArrival};
 use conclave_records::Store;
@@ -22,7 +23,7 @@ use http::{Response, StatusCode};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use serde_json::json;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tonic::Code;
 use tracing::Instrument;
 
@@ -34,12 +35,10 @@ use crate::secrets;
 
 /// The path under which a gateway mounts [`service`].
 pub const PATHS: [&str; 1] = ["/hooks"];
-/// Maximum number of requests in progress at one gateway. It bounds the memory for bodies that fit an item.
+/// Maximum number of requests in progress at one gateway. Other webhooks may add 60% to those of the first.
 const MAX_REQUESTS: usize = 2_048;
 /// The most that GitHub sends.
 const MAX_BODY_BYTES: usize = 25 << 20;
-/// Memory for the rest of all larger bodies, in units of [`MAX_ITEM_BYTES`].
-const LARGE_BODY_UNITS: usize = 512;
 /// Number of unverified requests that a gateway logs for one webhook in a minute. Any stranger can send them.
 const MAX_UNVERIFIED: u32 = 10;
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -48,8 +47,7 @@ const BUSY: &str = "the gateway is busy: try again";
 
 struct Shared {
     edge: Edge,
-    requests: Arc<Semaphore>,
-    large_bodies: Arc<Semaphore>,
+    requests: Budget,
     /// A minute, and the unverified requests in it by the webhook's uid.
     unverified: Mutex<(u64, HashMap<String, u32>)>,
 }
@@ -62,7 +60,8 @@ struct Visit {
     arrival: WebhookArrival,
     /// Empty until the request is verified.
     body: Bytes,
-    permits: Vec<OwnedSemaphorePermit>,
+    memory: Charge,
+    _place: Held,
 }
 
 struct Failure(StatusCode, String);
@@ -71,8 +70,8 @@ type Answer = Result<Response<Body>, Failure>;
 
 /// Returns the HTTP service for the URLs of all incoming webhooks.
 pub fn service(edge: Edge) -> HttpService {
-    let [requests, large_bodies] = [MAX_REQUESTS, LARGE_BODY_UNITS].map(|permits| Arc::new(Semaphore::new(permits)));
-    let shared = Arc::new(Shared { edge, requests, large_bodies, unverified: Mutex::default() });
+    let requests = Budget::for_one(MAX_REQUESTS);
+    let shared = Arc::new(Shared { edge, requests, unverified: Mutex::default() });
     web::service(Router::new().route("/hooks/{project}/{room}/{webhook}", post(answer)).with_state(shared))
 }
 
@@ -96,10 +95,13 @@ async fn receive(shared: &Arc<Shared>, request: Request) -> Answer {
 
 impl Visit {
     async fn open(shared: Arc<Shared>, head: &Parts) -> Result<Visit, Failure> {
-        let permit = shared.requests.clone().try_acquire_owned().map_err(|_| unavailable(BUSY))?;
         let (project, name) = target(head.uri.path()).ok_or_else(|| INCOMING.not_found())?;
+        let place = shared.requests.share(project, &name).take(1).map_err(|_| unavailable(BUSY))?;
         let store = open(&shared.edge, project);
         let webhook = store.find(&name).await?.value;
+        let footprint = Footprint::current();
+        footprint.assign(project, &name);
+        let memory = footprint.kept();
         let content_type = head.headers.get("content-type").and_then(|value| value.to_str().ok());
         let arrival = WebhookArrival {
             name: arrivals::new_name(&shared.edge, &webhook),
@@ -110,7 +112,7 @@ impl Visit {
             address: Peer::current().address.map(|address| address.to_string()).unwrap_or_default(),
             ..Default::default()
         };
-        Ok(Visit { shared, store, webhook, arrival, body: Bytes::new(), permits: vec![permit] })
+        Ok(Visit { shared, store, webhook, arrival, body: Bytes::new(), memory, _place: place })
     }
 
     /// Logs a refusal before the answer, because the log then has the only copy. An accepted sender need not wait.
@@ -195,10 +197,7 @@ impl Visit {
         if body_bytes > MAX_BODY_BYTES {
             return Err(web::Refusal::TooLarge { limit: MAX_BODY_BYTES }.into());
         }
-        while self.permits.len() * MAX_ITEM_BYTES < body_bytes {
-            self.permits.push(self.shared.large_bodies.clone().try_acquire_owned().map_err(|_| unavailable(BUSY))?);
-        }
-        Ok(())
+        self.memory.try_set(body_bytes.max(self.memory.bytes())).map_err(|_| unavailable(BUSY))
     }
 
     async fn log(&self) {

@@ -1,15 +1,14 @@
 //! Asks a web service to join a room. The gateway makes the request, so the token is never stored.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_edge::budget::Budget;
 use conclave_edge::{ServiceContext, Services, refusal};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{SendRoomCallRequest, SendRoomCallResponse};
 use conclave_records::fields::{check_size, invalid};
 use conclave_records::{Result, rooms};
 use serde_json::json;
-use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 use super::credentials::Credentials;
@@ -24,19 +23,17 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 const MAX_TOKEN_BYTES: usize = 8 << 10;
 const MAX_ARGUMENTS_BYTES: usize = 64 << 10;
 /// Maximum number of calls in progress at one gateway, so that slow services leave its capacity to other methods.
+/// Other participants may add 60% to those of the first.
 const MAX_CALLS: usize = 256;
 
 pub fn add_method(services: &mut Services) {
-    let calls = Arc::new(Semaphore::new(MAX_CALLS));
+    let calls = Budget::for_one(MAX_CALLS);
     services.add(SERVICE, move |ctx, request: SendRoomCallRequest| send(ctx, request, calls.clone()));
 }
 
-async fn send(
-    ctx: ServiceContext,
-    request: SendRoomCallRequest,
-    calls: Arc<Semaphore>,
-) -> Result<SendRoomCallResponse> {
-    let _permit = calls.try_acquire().map_err(|_| refusal(ApiError::overloaded(TIMEOUT)))?;
+async fn send(ctx: ServiceContext, request: SendRoomCallRequest, calls: Budget) -> Result<SendRoomCallResponse> {
+    let share = calls.share(ctx.project(), ctx.claims.participant.as_str());
+    let _place = share.take(1).map_err(|_| refusal(ApiError::overloaded(TIMEOUT)))?;
     let name = request.parent.strip_prefix("rooms/").ok_or_else(|| invalid("parent", "must be rooms/{room}"))?;
     let format = if request.meshagent { Format::MeshAgent } else { Format::Standard };
     check_url(&ctx.edge, "url", &request.url)?;

@@ -4,6 +4,7 @@ use super::source::Section;
 use super::source::Unit::*;
 
 pub(super) const SECTIONS: &[Section] = &[
+    HOST_SHARES,
     POOLS_AND_FULL_QUEUES,
     HISTORY_AND_ARCHIVES,
     SQL,
@@ -20,13 +21,38 @@ pub(super) const SECTIONS: &[Section] = &[
     AUDIT_LOG,
 ];
 
+const HOST_SHARES: Section = Section {
+    title: "Shares of a host",
+    notes: &[
+        "Projects and participants have [shares](tenants.md#shares) of these places, and of `host.memory_mib`.",
+        "Beyond a share, a call or a stream gets `OVERLOADED`.",
+        "A subscription gets `SUBSCRIPTION_LIMIT`, a participant `PARTICIPANT_LIMIT`, a toolkit `CALL_LIMIT`, and a \
+         pool `RECORD_LIMIT`.",
+    ],
+    crates: &[(
+        "server/host",
+        &[
+            ("shard/leadership.rs", "MAX_STREAMS", Count, "streams of a lone participant on a shard"),
+            ("files/pace.rs", "MAX_WAITING_PARTS", Count, "waiting parts of a lone participant's files"),
+            ("memory.rs", "CALL_BYTES", Bytes, "memory of a call, besides its request"),
+            ("memory.rs", "CONNECTION_BYTES", Bytes, "memory of a session, a stream or a waiting call"),
+            ("memory.rs", "ENTRY_BYTES", Bytes, "memory of a subscription or a participant, besides its data"),
+            ("pools.rs", "POOL_BYTES", Bytes, "memory of a pool"),
+            ("memory/output.rs", "STALLED_AFTER", Time, "pause of a stream's reader while memory is tight"),
+        ],
+    )],
+};
+
 const POOLS_AND_FULL_QUEUES: Section = Section {
     title: "Pools and full queues",
     notes: &["The fields of [`ConsumePool`](api/pool.md#consumepoolrequest) have ranges of their own."],
     crates: &[
         (
             "server/host",
-            &[("pools.rs", "MAX_POOLS_OF_PROJECT", Count, "pairs of queue name and room pattern in use in a project")],
+            &[
+                ("pools.rs", "MAX_POOLS_OF_OPENER", Count, "pools of a participant whose token covers only some rooms"),
+                ("pools.rs", "MAX_POOLS_OF_OPENER", Count, "pools of any other participant, for each room pattern"),
+            ],
         ),
         ("server/gateway", &[("worker_pools.rs", "MAX_REQUEST_BYTES", Bytes, "a worker's request")]),
         ("server/room", &[("queue/send.rs", "MAX_DROPS", Count, "items that one send drops from a full queue")]),
@@ -106,6 +132,7 @@ const SQL: Section = Section {
             &[
                 ("server/queue.rs", "MAX_WAITING", Count, "waiting calls of a room"),
                 ("server/queue.rs", "MAX_WAITING_BYTES", Bytes, "all waiting calls of a room"),
+                ("server/queue.rs", "MAX_SERVER_BYTES", Bytes, "all waiting calls at a table server"),
                 ("storage.rs", "RECEIPT_TTL", Time, "an import or index build that makes progress"),
             ],
         ),

@@ -32,12 +32,12 @@ pub(crate) fn accept(shared: Arc<Shared>, meshwork: String, request: Request<Bod
     let (head, _) = request.into_parts();
     web::check_origin(&head)?;
     let start = Start::of(&head)?;
-    let permit = shared.edge.acquire_wait_permit()?;
+    let permit = shared.edge.acquire_wait_permit("", "")?;
     let (response, upgrade) = match shared.edge.upgrade(&mut Request::from_parts(head, ())) {
         Ok(accepted) => accepted,
         Err(refused) => return Ok(refused.into_response()),
     };
-    tokio::spawn(async move {
+    tokio::spawn(conclave_edge::budget::Footprint::current().scope(async move {
         let Some(socket) = upgrade.socket(MAX_MESSAGE_BYTES).await else { return };
         let served = Box::pin(async {
             let caller = Caller::authenticate_reader(shared, read_key(&socket).await?, Some(&meshwork)).await?;
@@ -53,7 +53,7 @@ pub(crate) fn accept(shared: Arc<Shared>, meshwork: String, request: Request<Bod
             let _ = socket.write_payload(Payload::Text(Value::Object(error.to_json()).to_string())).await;
         }
         socket.close(NORMAL_CLOSURE, "").await;
-    });
+    }));
     Ok(response)
 }
 

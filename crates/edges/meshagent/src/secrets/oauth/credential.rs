@@ -99,6 +99,7 @@ impl Lookup<'_> {
                 return Ok(None);
             }
             if credential.refreshing_until.is_none_or(|end| end <= edge.now_seconds()) {
+                let _turn = edge.outgoing_turn(self.store.project()).await;
                 credential.refreshing_until = Some(edge.now_seconds() + LEASE_SECONDS);
                 if let Some(version) = self.replace(&secret, &credential).await? {
                     return self.refresh(edge, Secret { version, ..secret }, credential).await;

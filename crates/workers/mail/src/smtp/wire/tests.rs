@@ -1,3 +1,4 @@
+use conclave_edge::budget::Budget;
 use tokio::time::sleep;
 
 use super::*;
@@ -11,7 +12,7 @@ fn repeating(bytes: impl Into<Vec<u8>>, pause_seconds: u64, buffer_bytes: usize)
             sleep(Duration::from_secs(pause_seconds)).await;
         }
     });
-    Wire::new(Box::new(server), Arc::new(Semaphore::new(MAX_MAIL_BYTES)), CancellationToken::new())
+    Wire::new(Box::new(server), Budget::for_one(MAX_MAIL_BYTES).share("", ""), CancellationToken::new())
 }
 
 #[tokio::test(start_paused = true)]
