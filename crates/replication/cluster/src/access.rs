@@ -28,6 +28,15 @@ pub(crate) const SEPARATE_ACCESS_LEVEL: FeatureLevel = FeatureLevel(5);
 
 /// The subject of the quota for a whole project.
 pub const PROJECT_QUOTA: &str = "project";
+/// The subject under which the cluster's own project keeps the quota with which new projects start.
+pub const STARTING_QUOTA: &str = "new-projects";
+/// The level from which a cluster can have a [`STARTING_QUOTA`].
+pub const STARTING_QUOTA_LEVEL: FeatureLevel = FeatureLevel(5);
+
+/// Returns the project that holds the cluster's own rooms and the [`STARTING_QUOTA`]. It need not be in the table.
+pub fn cluster_project() -> ProjectId {
+    conclave_types::system::CLUSTER_PROJECT.parse().expect("a valid name")
+}
 
 /// The credentials and quotas of all projects. A project without any has no entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -80,6 +89,12 @@ impl Access {
     /// Returns a project's credentials; they are empty for an unknown project.
     pub fn of(&self, project: &ProjectId) -> &ProjectAccess {
         self.projects.get(project).map_or(&*EMPTY, |access| access)
+    }
+
+    /// Returns the quota with which new projects start, as a quota of a whole project.
+    pub fn starting_quota(&self) -> Option<Quota> {
+        let stored = self.of(&cluster_project()).quotas.get(STARTING_QUOTA)?;
+        Some(Quota { subject: PROJECT_QUOTA.into(), ..stored.clone() })
     }
 
     /// Finds an API key in any project.

@@ -2,6 +2,7 @@
 
 mod makers;
 mod providers;
+mod quotas;
 
 use std::sync::Arc;
 

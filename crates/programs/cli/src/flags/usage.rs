@@ -13,6 +13,9 @@ pub enum UsageCommand {
     Quota {
         #[command(flatten)]
         flags: ProjectFlags,
+        /// Use the quota with which new projects start, instead of a project's (needs an operator)
+        #[arg(long, global = true)]
+        new_projects: bool,
         #[command(subcommand)]
         command: QuotaCommand,
     },

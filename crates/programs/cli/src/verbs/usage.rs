@@ -18,6 +18,9 @@ pub async fn run(command: UsageCommand) -> Result<()> {
         &command;
     let (ProjectClient { client, name }, output) = (ProjectClient::connect(flags).await?, flags.client.output);
     match command {
+        UsageCommand::Quota { command, new_projects: true, .. } => {
+            quota(&client, "projects/-".into(), command, output).await
+        }
         UsageCommand::Quota { command, .. } => quota(&client, name, command, output).await,
         UsageCommand::Usage { rooms: true, .. } => list_rooms(&client, name, output).await,
         UsageCommand::Usage { period, all_projects, .. } => {

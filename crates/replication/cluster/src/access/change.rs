@@ -7,13 +7,15 @@ use std::sync::Arc;
 
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::internal::v1::{self as wire, ApiKeyRecord, EndKey, ProviderRecord};
-use conclave_proto::v1::ApiKeyFormat;
+use conclave_proto::time::timestamp;
+use conclave_proto::v1::{ApiKeyFormat, Quota};
 use conclave_types::limits::{MAX_API_KEYS, MAX_IDENTITY_PROVIDERS, MAX_REVOCATION_BYTES};
 use conclave_types::{FeatureLevel, ProjectId, Timestamp};
 
 use super::{
-    Access, PROJECT_QUOTA, ProjectAccess, Revocation, SEPARATE_ACCESS_LEVEL, is_key_of_request, is_revoked_or_expired,
-    revocation_in_room, revoked_token_from_wire, shared_space,
+    Access, PROJECT_QUOTA, ProjectAccess, Revocation, SEPARATE_ACCESS_LEVEL, STARTING_QUOTA, STARTING_QUOTA_LEVEL,
+    cluster_project, is_key_of_request, is_revoked_or_expired, revocation_in_room, revoked_token_from_wire,
+    shared_space,
 };
 use crate::apply::MetaRefusal;
 use crate::table::{ClusterTable, KeyId, TableError, wire::project};
@@ -76,7 +78,7 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
     if matches!(change, Change::CreateProject(_)) && !table.projects.insert(project.clone()) {
         return Ok(());
     }
-    if !table.projects.contains(project) {
+    if !table.projects.contains(project) && !changes_starting_quota(table, command) {
         return Err(AccessRefusal::UnknownProject(project.clone()).into());
     }
     let mut access = table.access.of(project).clone();
@@ -94,7 +96,12 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         }
         Change::FinishDeletion(_) => {}
         _ if access.deleting => return Err(AccessRefusal::UnknownProject(project.clone()).into()),
-        Change::CreateProject(_) => access.created = *now,
+        Change::CreateProject(is_new) => {
+            access.created = *now;
+            let quota = table.access.starting_quota().filter(|_| *is_new && *project != cluster_project());
+            let quota = quota.map(|quota| Quota { update_time: Some(timestamp(*now)), ..quota });
+            access.quotas.extend(quota.map(|quota| (quota.subject.clone(), quota)));
+        }
         Change::RevokeInRoom(record) => {
             access.revocations.put(revocation_in_room(record), Timestamp(record.revoked_ms))
         }
@@ -142,6 +149,13 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         Change::DeleteQuota(subject) => drop(access.quotas.remove(subject)),
     }
     store(table, command, access)
+}
+
+fn changes_starting_quota(table: &ClusterTable, command: &ChangeAccess) -> bool {
+    let (Change::PutQuota(Quota { subject, .. }) | Change::DeleteQuota(subject)) = &command.change else {
+        return false;
+    };
+    subject == STARTING_QUOTA && command.project == cluster_project() && table.feature_level >= STARTING_QUOTA_LEVEL
 }
 
 /// Puts the project's changed credentials into the table, if they are within the limits.

@@ -1,6 +1,6 @@
 //! Sets, removes and lists quotas.
 
-use conclave_cluster::access::PROJECT_QUOTA;
+use conclave_cluster::access::{PROJECT_QUOTA, STARTING_QUOTA, STARTING_QUOTA_LEVEL, cluster_project};
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::methods::{Call, Method};
 use conclave_proto::status::ApiError;
@@ -10,30 +10,59 @@ use conclave_types::{FeatureLevel, ParticipantName, ProjectId, RoomName};
 
 use super::{Context, Plan, parse_name_field};
 
+/// The parent that stands for the projects that will be created.
+const NEW_PROJECTS: &str = "projects/-";
+
 pub(super) fn put(ctx: &Context<'_>, request: v1::PutQuotaRequest) -> Result<Plan, ApiError> {
-    let project = project(ctx, &request.parent)?;
     let quota = v1::Quota { update_time: Some(timestamp(ctx.now)), ..request.quota.unwrap_or_default() };
-    check_subject(ctx, "quota.subject", &quota.subject)?;
+    let (project, subject) = find_place(ctx, &request.parent, "quota.subject", &quota.subject)?;
     check_limits(&quota)?;
     let needed =
         Method { name: "a budget of model tokens", feature_level: FeatureLevel(4), ..v1::PutQuotaRequest::METHOD };
     if has_budget(&quota) && ctx.table.feature_level < needed.feature_level {
         return Err(ApiError::not_yet_available(&needed, &[]));
     }
-    let (command, _) = ctx.change(&project, Change::PutQuota(quota.clone()))?;
+    let (command, _) = ctx.change(&project, Change::PutQuota(v1::Quota { subject, ..quota.clone() }))?;
     Ok(Plan::new(command, v1::PutQuotaResponse { quota: Some(quota) }))
 }
 
 pub(super) fn delete(ctx: &Context<'_>, request: v1::DeleteQuotaRequest) -> Result<Plan, ApiError> {
-    let project = project(ctx, &request.parent)?;
-    check_subject(ctx, "subject", &request.subject)?;
-    let (command, _) = ctx.change(&project, Change::DeleteQuota(request.subject))?;
+    let (project, subject) = find_place(ctx, &request.parent, "subject", &request.subject)?;
+    let (command, _) = ctx.change(&project, Change::DeleteQuota(subject))?;
     Ok(Plan::new(command, v1::DeleteQuotaResponse {}))
 }
 
 pub(super) fn list(ctx: &Context<'_>, request: v1::ListQuotasRequest) -> Result<Plan, ApiError> {
-    let quotas = ctx.table.access.of(&project(ctx, &request.parent)?).quotas.values().cloned().collect();
+    let quotas = if request.parent == NEW_PROJECTS {
+        ctx.check_operator()?;
+        Vec::from_iter(ctx.table.access.starting_quota())
+    } else {
+        let stored = ctx.table.access.of(&project(ctx, &request.parent)?).quotas.values();
+        stored.filter(|quota| quota.subject != STARTING_QUOTA).cloned().collect()
+    };
     Ok(Plan::new(None, v1::ListQuotasResponse { quotas }))
+}
+
+/// Returns the project and the subject under which a quota is stored, if the caller may change it.
+fn find_place(
+    ctx: &Context<'_>,
+    parent: &str,
+    field: &'static str,
+    subject: &str,
+) -> Result<(ProjectId, String), ApiError> {
+    if parent != NEW_PROJECTS {
+        let project = project(ctx, parent)?;
+        return check_subject(ctx, field, subject).map(|()| (project, subject.to_owned()));
+    }
+    ctx.check_operator()?;
+    if subject != PROJECT_QUOTA {
+        return Err(ApiError::field_invalid(field, "must be project if the parent is projects/-"));
+    }
+    if ctx.table.feature_level < STARTING_QUOTA_LEVEL {
+        let (name, feature_level) = ("a quota for new projects", STARTING_QUOTA_LEVEL);
+        return Err(ApiError::not_yet_available(&Method { name, feature_level, ..v1::PutQuotaRequest::METHOD }, &[]));
+    }
+    Ok((cluster_project(), STARTING_QUOTA.to_owned()))
 }
 
 fn project(ctx: &Context<'_>, parent: &str) -> Result<ProjectId, ApiError> {

@@ -34,9 +34,9 @@ impl Access<'_> {
             && saved.access.of(self.project).created == present.access.of(self.project).created
     }
 
-    /// Returns false if the project exists.
+    /// Returns false if the project exists. It does not get the quota with which new projects start.
     pub async fn create_project(&self) -> Result<bool> {
-        Ok(self.change(Change::CreateProject(true)).await?)
+        Ok(self.change(Change::CreateProject(false)).await?)
     }
 
     pub async fn restore_revocations(&self) -> Result<()> {

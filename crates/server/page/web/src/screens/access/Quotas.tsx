@@ -3,7 +3,7 @@
 import type { Quota } from "conclave-client/api";
 import { Gauge, Pencil, Plus, Trash2 } from "lucide-react";
 
-import { type Read, type ResponseOf, can, raw } from "../../data";
+import { type Read, type ResponseOf, can, cli, raw, useCall } from "../../data";
 import { Action, Card, type Column, Columns, Empty, Menu, Select, Table, TextField } from "../../ui";
 import { projectCli, projectName, useDraft } from "./grants";
 import { type Labels, formatAmount, useLimitFields } from "./limits";
@@ -118,6 +118,35 @@ export function SetQuota({ quotas, subject: given }: { quotas: Quota[]; subject?
                     {kind !== "project" && <TextField label="Name" placeholder="Each one" {...choice.bind("name")} />}
                 </Columns>
             )}
+            {form.fields}
+        </Action>
+    );
+}
+
+/** Lets an operator see, change and clear the quota with which new projects start. */
+export function StartingQuota() {
+    const [parent, subject] = ["projects/-", "project"];
+    const read = useCall("listQuotas", { parent }, { enabled: can("operator") });
+    const present = read.data?.quotas[0];
+    const form = useLimitFields(OF_PROJECT, present);
+    if (!read.data) return null;
+    const { modelTokensPerDay, modelTokensPerMonth } = present ?? {};
+    const limits = () => ({ modelTokensPerDay, modelTokensPerMonth, ...form.amounts() });
+    return (
+        <Action
+            label="Quota of new projects"
+            icon={Gauge}
+            submit="Save"
+            scope="operator"
+            done="Quota saved"
+            onOpen={form.reset}
+            command={() => cli("quota", "set", "--new-projects", form.flags())}
+            run={() =>
+                Object.values(limits()).every((amount) => amount === undefined)
+                    ? raw.deleteQuota({ parent, subject })
+                    : raw.putQuota({ parent, quota: { subject, ...limits() } })
+            }
+        >
             {form.fields}
         </Action>
     );

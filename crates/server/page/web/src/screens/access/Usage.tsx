@@ -35,7 +35,7 @@ import {
 } from "../../ui";
 import { POLLED, projectName } from "./grants";
 import { NEAR, Share, formatAmount, shareOf, toneOfShare } from "./limits";
-import { Quotas, SetQuota, limitOf } from "./Quotas";
+import { Quotas, SetQuota, StartingQuota, limitOf } from "./Quotas";
 
 /** Measuring the rooms asks every shard. */
 const SELDOM = { everyMs: 30_000 };
@@ -165,8 +165,14 @@ export default function Usage() {
             </Columns>
         </>
     );
+    const actions = (
+        <>
+            <StartingQuota />
+            <SetQuota quotas={quotas} />
+        </>
+    );
     return (
-        <Page title="Usage" actions={<SetQuota quotas={quotas} />}>
+        <Page title="Usage" actions={actions}>
             <Loaded read={read}>{content}</Loaded>
         </Page>
     );
