@@ -4,7 +4,11 @@
 //! deadline. The leader proposes an `Advance` command at the time that [`crate::next_advance()`] returns. Two
 //! limits keep an `Advance` quick to apply. One is carried in the command and caps the number of records changed,
 //! however many timers that covers. The other is a constant and caps the total size of the queue items read or written.
-//! If the command's outcome reports that due timers remain, the leader proposes another `Advance`.
+//! If the command's outcome reports that due timers remain, the leader proposes another `Advance`, or
+//! lets projects and rooms take turns ([`in_turns`]).
+
+pub(crate) mod in_turns;
+pub(crate) mod planner;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -27,22 +31,25 @@ use crate::{Outcome, TableError, job, request, stream};
 /// Maximum total size of the queue items that one command reads or writes. One write batch must hold all changes of a
 /// log entry, and this limit keeps that batch small.
 pub(crate) const MAX_TOUCHED_BYTES: usize = 4 << 20;
+/// Smallest part of a budget that a project or a room gets. With less, opening a queue would cost more than its items.
+const MIN_PART_RECORDS: usize = 16;
 
 /// Remaining number of records, and of bytes of queue items, that one command may process. The last item that the
 /// command processes may take it over the byte limit.
 pub(crate) struct Budget {
     records: usize,
-    bytes: usize,
+    /// Negative once an item has exceeded the limit.
+    bytes: isize,
 }
 
 impl Budget {
     pub fn new(records: usize) -> Self {
-        Budget { records, bytes: MAX_TOUCHED_BYTES }
+        Budget { records, bytes: MAX_TOUCHED_BYTES as isize }
     }
 
     /// Returns the number of records that the command may still change, or 0 once the byte budget is spent.
     pub fn left(&self) -> usize {
-        if self.bytes == 0 { 0 } else { self.records }
+        if self.bytes <= 0 { 0 } else { self.records }
     }
 
     pub fn spend(&mut self, records: usize) {
@@ -52,7 +59,26 @@ impl Budget {
     /// Charges one record and the given item size to the budget.
     pub fn charge_item_to_budget(&mut self, bytes: usize) {
         self.spend(1);
-        self.bytes = self.bytes.saturating_sub(bytes);
+        self.bytes = self.bytes.saturating_sub_unsigned(bytes);
+    }
+
+    /// Runs `work` with one of `parts` equal parts of this budget, and charges what it spends. Skips it if the budget
+    /// is used up.
+    fn spend_part(
+        &mut self,
+        parts: usize,
+        work: impl FnOnce(&mut Budget) -> Result<(), TableError>,
+    ) -> Result<(), TableError> {
+        if self.left() == 0 {
+            return Ok(());
+        }
+        let records = self.records.div_ceil(parts).max(MIN_PART_RECORDS).min(self.records);
+        let bytes = (self.bytes / parts as isize).max(1);
+        let mut part = Budget { records, bytes };
+        work(&mut part)?;
+        self.spend(records - part.records);
+        self.bytes -= bytes - part.bytes;
+        Ok(())
     }
 }
 
@@ -71,21 +97,34 @@ impl Apply for Advance {
     }
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        let Advance { limit } = self;
-        state.settle();
-        let limit = limit.max(1) as usize;
-        let mut budget = Budget::new(limit);
-        let mut revisions = Revisions::default();
-        for (deadline, due) in state.timers_due_now(limit)? {
-            if budget.left() == 0 {
-                break;
-            }
-            handle(state, deadline, due, &mut budget, &mut revisions)?;
-        }
-        let next = state.timers_due_now(1)?.first().map(|(deadline, _)| *deadline);
-        state.set_timer_deadline_lower_bound(next.unwrap_or(state.clock().plus_ms(1)));
-        Ok(Outcome::Advanced { more: next.is_some() })
+        Ok(fire_earliest(state, &mut Budget::new(self.limit.max(1) as usize), &mut Revisions::default())?)
     }
+}
+
+/// Spends the budget on the timers with the earliest deadlines, and reports whether due timers remain.
+fn fire_earliest(state: &mut State<'_>, budget: &mut Budget, revisions: &mut Revisions) -> Result<Outcome, TableError> {
+    let timers = state.timers_due_now(budget.left())?;
+    fire(state, timers, budget, revisions)?;
+    let next = state.timers_due_now(1)?.first().map(|(deadline, _)| *deadline);
+    state.set_timer_deadline_lower_bound(next.unwrap_or(state.clock().plus_ms(1)));
+    Ok(Outcome::Advanced { more: next.is_some() })
+}
+
+/// Runs due timers in order, until the budget is used up.
+fn fire(
+    state: &mut State<'_>,
+    timers: Vec<(Timestamp, Due)>,
+    budget: &mut Budget,
+    revisions: &mut Revisions,
+) -> Result<(), TableError> {
+    state.settle();
+    for (deadline, due) in timers {
+        if budget.left() == 0 {
+            break;
+        }
+        handle(state, deadline, due, budget, revisions)?;
+    }
+    Ok(())
 }
 
 /// The revision that the running `Advance` command, which fires the due timers, has allocated in each room. All changes

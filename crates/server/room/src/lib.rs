@@ -71,6 +71,8 @@ mod memory;
 #[cfg(test)]
 mod tests;
 
+pub use advance::in_turns::RoomTimers;
+pub use advance::planner::TurnPlanner;
 pub use apply::{Batch, Writes, apply};
 pub use command::{
     Command, Configure, ConsumerStreamEvent, EarliestDelivery, ItemOptions, MessageRetention, Origin, Receiver,
@@ -118,4 +120,5 @@ pub use room_key::{RoomKey, RoomKeyFormat, RoomKeyState};
 pub use secret::{EncryptedSecret, SecretDescription};
 pub use state::Warm;
 pub use stream::Stream;
+pub use stream::shift::Shift;
 pub use tables::{Pairs, ReverseReads, TableError, TableReads, Tables};

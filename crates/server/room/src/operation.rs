@@ -115,6 +115,7 @@ operations! {
     UpdateJob in job::update = Some(41),
     CancelJob in job::cancel = Some(42),
     Advance in advance = None,
+    AdvanceInTurns in advance::in_turns = None,
 }
 
 impl Operation {

@@ -23,7 +23,9 @@ mod room_lives;
 mod rooms;
 mod secrets;
 mod sessions;
+mod timer_turns;
 mod unique_numbers;
+mod unique_offsets;
 mod versions;
 
 mod document_model;

@@ -12,15 +12,17 @@ mod output;
 mod room_keys;
 mod room_lives;
 mod secrets;
+mod timers;
 
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::wire::{Fields, Malformed};
 use conclave_room::operation::{
-    AddToEntry, AppendToStream, CancelItems, CancelJob, CloseStream, CreateDocument, CreateRoomKey, CreateUpload,
-    CreateVersion, DeleteDocument, DeleteEntries, DeleteEntry, DeleteFile, DeleteQueue, DeleteSecret, DeleteStream,
-    DeleteUpload, DeleteVersion, FinishUpload, ForgetRoomLives, ImportRecords, KeepFileVersion, MoveFile, MoveItems,
-    PurgeItems, PutEntry, PutFile, PutSecret, RecordStreamEventCommand, RedeemInvite, RedriveItems, RenameDocument,
-    ResumeRoomLife, RevokeRoomKey, UpdateFileLimits, UpdateJob, UpdateOutbox, UpdateStateLimits, UploadPart,
+    AddToEntry, AdvanceInTurns, AppendToStream, CancelItems, CancelJob, CloseStream, CreateDocument, CreateRoomKey,
+    CreateUpload, CreateVersion, DeleteDocument, DeleteEntries, DeleteEntry, DeleteFile, DeleteQueue, DeleteSecret,
+    DeleteStream, DeleteUpload, DeleteVersion, FinishUpload, ForgetRoomLives, ImportRecords, KeepFileVersion, MoveFile,
+    MoveItems, PurgeItems, PutEntry, PutFile, PutSecret, RecordStreamEventCommand, RedeemInvite, RedriveItems,
+    RenameDocument, ResumeRoomLife, RevokeRoomKey, UpdateFileLimits, UpdateJob, UpdateOutbox, UpdateStateLimits,
+    UploadPart,
 };
 use conclave_room::{ConsumerStreamEvent, Operation};
 use conclave_types::Revision;
@@ -99,6 +101,7 @@ rare_operations! {
     57 => DeleteStream,
     58 => UpdateJob,
     59 => CancelJob,
+    60 => AdvanceInTurns,
     90 => UpdateOutbox,
     120 => ImportRecords,
     121 => ResumeRoomLife,

@@ -1,5 +1,7 @@
 //! Builds the keys of the timer index (the due index), which lists all timers of a shard by deadline.
 
+use std::ops::Range;
+
 use conclave_types::{
     ContentId, DocumentNumber, JobId, Revision, RoomNumber, RoomUid, SessionId, Slot, StreamPath, Timestamp,
 };
@@ -90,9 +92,14 @@ const DUE_JOB: u8 = 14;
 const DUE_STREAM: u8 = 15;
 const DUE_PIECES: u8 = 16;
 
-impl Keys {
-    pub fn due(&self, deadline: Timestamp, due: &Due) -> Vec<u8> {
-        let (kind, room) = match due {
+impl Due {
+    /// Returns the room under which the index lists this timer.
+    pub fn room(&self) -> RoomUid {
+        self.kind_and_room().1
+    }
+
+    fn kind_and_room(&self) -> (u8, RoomUid) {
+        match self {
             Due::Queue(timer, room, _) => (timer.kind(), *room),
             Due::Session(room, _) => (DUE_SESSION, *room),
             Due::Purge(room) => (DUE_PURGE, *room),
@@ -105,10 +112,14 @@ impl Keys {
             Due::Pieces(room, ..) => (DUE_PIECES, *room),
             Due::Request(_) => (DUE_REQUEST, NO_ROOM),
             Due::Former(_) => (DUE_FORMER, NO_ROOM),
-        };
-        let mut key = self.lowest_timer_key_for_deadline(deadline);
-        key.extend_from_slice(&room.slot.0.to_be_bytes());
-        key.extend_from_slice(&room.number.0.to_be_bytes());
+        }
+    }
+}
+
+impl Keys {
+    pub fn due(&self, deadline: Timestamp, due: &Due) -> Vec<u8> {
+        let (kind, room) = due.kind_and_room();
+        let mut key = self.timer_prefix(deadline, room);
         key.push(kind);
         match due {
             Due::Queue(_, _, queue) => key.extend_from_slice(&queue.0.to_be_bytes()),
@@ -121,6 +132,21 @@ impl Keys {
             Due::Purge(_) | Due::Trim(_) | Due::Entries(_) => {}
             Due::Request(rest) | Due::Former(rest) => key.extend_from_slice(rest),
         }
+        key
+    }
+
+    /// Returns the keys of a room's timers with the given deadline.
+    pub fn timers_of_room(&self, deadline: Timestamp, room: RoomUid) -> Range<Vec<u8>> {
+        let start = self.timer_prefix(deadline, room);
+        // No kind of timer has this code.
+        let end = [&start[..], &[u8::MAX]].concat();
+        start..end
+    }
+
+    fn timer_prefix(&self, deadline: Timestamp, room: RoomUid) -> Vec<u8> {
+        let mut key = self.lowest_timer_key_for_deadline(deadline);
+        key.extend_from_slice(&room.slot.0.to_be_bytes());
+        key.extend_from_slice(&room.number.0.to_be_bytes());
         key
     }
 
