@@ -223,14 +223,49 @@ async fn only_pools_with_workers_count_towards_the_limit() -> Result<()> {
     let mut second = Worker::start(&owner, "second", "a", 1).await?;
     send(&owner, "a", 2).await?;
     assert_eq!([first.got().await?.len(), second.got().await?.len()], [1, 1]);
+    Ok(())
+}
 
-    let mut others = Vec::new();
-    for number in 2..256 {
-        let client = cluster.owner(crate::PROJECT)?;
-        others.push(Worker::start(&client, "w", &format!("b{number}"), 1).await?);
+#[tokio::test]
+async fn pools_of_one_user_displace_neither_workers_nor_other_users() -> Result<()> {
+    for rooms in ["a", "a*"] {
+        let cluster = TestCluster::start().await?;
+        let owner = cluster.add_room("a").await?;
+        let token = |name| cluster.scoped_token(name, rooms, &["queues.receive", "queues.list"]);
+        let (ada, bob) = (token("ada")?, token("bob")?);
+        let (client, mut held) = (cluster.gateways[0].client(&ada)?, Vec::new());
+        for number in 0..256 {
+            // A token for a group of rooms can vary the pattern as well as the queue.
+            let (queue, rooms) = if rooms == "a" { (number, String::new()) } else { (0, format!("a{number}")) };
+            let request = ConsumePoolRequest { name: format!("pools/q{queue}"), rooms, ..Default::default() };
+            held.push(client.stream(request).await?);
+        }
+        tokio::time::sleep(MOMENT).await;
+        let (status, refusal) = cluster.ask(&ada, "GET pools/r", Value::Null).await?;
+        assert!(status == 429 && refusal.to_string().contains("256"), "{refusal}");
+        assert_eq!(cluster.status(&bob, "pools/r").await?, 200);
+        let mut worker = Worker::start(&owner, "w", "", 1).await?;
+        send(&owner, "a", 1).await?;
+        assert_eq!(worker.got().await?, ["a 1.1"]);
     }
-    let (status, refusal) = cluster.ask(&guest, "GET pools/r", Value::Null).await?;
-    assert!(status == 429 && refusal.to_string().contains("256"), "{refusal}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_of_many_rooms_can_have_a_pool_of_its_own() -> Result<()> {
+    let cluster = TestCluster::start().await?;
+    let owner = cluster.add_room("b29").await?;
+    let mut workers = Vec::new();
+    for number in 0..300 {
+        workers.push(Worker::start(&cluster.owner(crate::PROJECT)?, "w", &format!("b{number}"), 1).await?);
+    }
+    tokio::time::sleep(MOMENT).await;
+    cluster.get("pools/r").await?;
+    send(&owner, "b29", 2).await?;
+    assert_eq!(
+        [workers[2].got().await?.len(), workers[29].got().await?.len(), workers[299].got().await?.len()],
+        [0, 1, 0]
+    );
     Ok(())
 }
 

@@ -5,14 +5,16 @@ use conclave_proto::internal::v1::host_pool_service_server::HostPoolService;
 use conclave_proto::internal::v1::{DrawItemsRequest, DrawItemsResponse, SurveyPoolResponse};
 use conclave_proto::methods::Call;
 use conclave_proto::resource::parse_pool;
-use conclave_proto::v1::GetPoolRequest;
+use conclave_proto::v1::{ErrorReason, GetPoolRequest};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::calls::PublicApi;
+use super::counted::counted;
 use crate::faults::Fault;
+use crate::memory::CONNECTION_BYTES;
 use crate::pools::Selection;
 use crate::pools::draw::Draw;
 use crate::pools::seat::Seat;
@@ -45,22 +47,26 @@ impl HostPoolService for PublicApi {
             stream,
         )?;
         let (responses, body) = mpsc::channel(1);
-        let seat = Seat::take(self.serving.pools.open(selection).await?, asked.consumer.clone());
+        let memory = &self.serving.memory;
+        let held = memory.connections.of(&claims).take_or_refuse(CONNECTION_BYTES, ErrorReason::RecordLimit)?;
+        let output = memory.output.of(&claims);
+        let seat = Seat::take(self.serving.pools.open(selection, &claims, memory).await?, asked.consumer.clone());
         let draw = Draw { seat, claims, asked, responses };
         tokio::spawn(async move {
+            let _held = held;
             if let Err(fault) = draw.run(grants).await {
                 drop(draw.seat);
                 // The gateway may have gone.
                 let _ = draw.responses.send(Err(fault.into())).await;
             }
         });
-        Ok(Response::new(Box::pin(ReceiverStream::new(body))))
+        Ok(counted(Box::pin(ReceiverStream::new(body)), output))
     }
 
     async fn survey_pool(&self, request: Request<GetPoolRequest>) -> Result<Response<SurveyPoolResponse>, Status> {
         let claims = self.serving.claims(request.metadata())?;
         let selection = select(&claims, request.get_ref(), &request.get_ref().rooms)?;
-        Ok(Response::new(self.serving.pools.open(selection).await?.survey().await?))
+        Ok(Response::new(self.serving.pools.open(selection, &claims, &self.serving.memory).await?.survey().await?))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Changes are noted before the scan begins, so none is missed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use conclave_auth::AccessibleRooms;
@@ -29,10 +29,15 @@ pub struct PoolFeed {
 
 #[derive(Default)]
 struct Fed {
-    pools: BTreeMap<QueueName, BTreeMap<ProjectId, Vec<Arc<Pool>>>>,
-    unscanned: Vec<Arc<Pool>>,
+    pools: BTreeMap<QueueName, BTreeMap<ProjectId, PoolsByPrefix>>,
+    /// No list is empty.
+    unscanned: BTreeMap<ProjectId, VecDeque<Arc<Pool>>>,
     changed: BTreeSet<(RoomUid, QueueName)>,
 }
+
+/// Pools by their [`prefix`], so that a change costs nothing for the pools of other rooms.
+#[derive(Default)]
+struct PoolsByPrefix(BTreeMap<String, Vec<Arc<Pool>>>);
 
 /// A room of a led shard.
 pub struct Room {
@@ -74,23 +79,64 @@ impl PoolFeed {
     }
 }
 
+impl Fed {
+    /// Takes the next pool to scan, from the project that follows `last`.
+    fn next_unscanned(&mut self, last: Option<&ProjectId>) -> Option<Arc<Pool>> {
+        let later = self.unscanned.keys().find(|project| Some(*project) > last);
+        let project = later.or(self.unscanned.keys().next())?.clone();
+        let pool = self.unscanned.get_mut(&project)?.pop_front();
+        self.unscanned.retain(|_, pools| !pools.is_empty());
+        pool
+    }
+}
+
+impl PoolsByPrefix {
+    /// Returns the pools that may include the room.
+    fn of(&self, room: &RoomName) -> Vec<Arc<Pool>> {
+        let name = room.as_str();
+        (0..=name.len()).filter_map(|end| self.0.get(name.get(..end)?)).flatten().cloned().collect()
+    }
+}
+
+/// Returns the start that the names of all these rooms share. It is empty for the rooms of a whole project.
+pub fn prefix(rooms: &AccessibleRooms) -> &str {
+    match rooms {
+        AccessibleRooms::All | AccessibleRooms::System => "",
+        AccessibleRooms::One(room) => room.as_str(),
+        AccessibleRooms::Matching { prefix, .. } => prefix,
+    }
+}
+
 pub fn connect(led: &Arc<Led>, pool: &Arc<Pool>) {
     pool.add_shard(led);
     let mut fed = led.leading.pools.fed.lock();
     let projects = fed.pools.entry(pool.selection.queue.clone()).or_default();
-    projects.entry(pool.selection.project.clone()).or_default().push(pool.clone());
-    fed.unscanned.push(pool.clone());
+    let (project, prefix) = (&pool.selection.project, prefix(&pool.selection.rooms));
+    projects.entry(project.clone()).or_default().0.entry(prefix.to_owned()).or_default().push(pool.clone());
+    let unscanned = fed.unscanned.entry(project.clone()).or_default();
+    // The workers of a whole project do not wait for the pools of its users.
+    if prefix.is_empty() {
+        unscanned.push_front(pool.clone())
+    } else {
+        unscanned.push_back(pool.clone())
+    }
     led.leading.pools.wake.notify_one();
 }
 
 pub fn disconnect(led: &Arc<Led>, pool: &Arc<Pool>) {
     pool.remove_shard(led);
     let mut fed = led.leading.pools.fed.lock();
-    fed.unscanned.retain(|other| !Arc::ptr_eq(other, pool));
+    fed.unscanned.entry(pool.selection.project.clone()).or_default().retain(|other| !Arc::ptr_eq(other, pool));
+    fed.unscanned.retain(|_, pools| !pools.is_empty());
     let projects = fed.pools.entry(pool.selection.queue.clone()).or_default();
-    let siblings = projects.entry(pool.selection.project.clone()).or_default();
+    let PoolsByPrefix(prefixes) = projects.entry(pool.selection.project.clone()).or_default();
+    let prefix = prefix(&pool.selection.rooms);
+    let siblings = prefixes.entry(prefix.to_owned()).or_default();
     siblings.retain(|other| !Arc::ptr_eq(other, pool));
     if siblings.is_empty() {
+        prefixes.remove(prefix);
+    }
+    if prefixes.is_empty() {
         projects.remove(&pool.selection.project);
     }
     if projects.is_empty() {
@@ -102,8 +148,10 @@ pub async fn run(led: &Arc<Led>) {
     let mut reader = Reader { led, known: BTreeMap::new() };
     loop {
         led.leading.pools.wake.notified().await;
-        let unscanned = std::mem::take(&mut led.leading.pools.fed.lock().unscanned);
-        for pool in unscanned {
+        let next_unscanned = |last: Option<&ProjectId>| led.leading.pools.fed.lock().next_unscanned(last);
+        let mut last = None;
+        while let Some(pool) = next_unscanned(last.as_ref()) {
+            last = Some(pool.selection.project.clone());
             match reader.scan(&pool).await {
                 Ok(()) => pool.mark_scanned(led),
                 // The error is logged. Without this shard, the pool's backlog cannot be read.
@@ -152,8 +200,12 @@ impl Reader<'_> {
             let room = self.find(uid);
             let pools: Vec<_> = match (fed.lock().pools.get(&queue), &room) {
                 (None, _) => continue,
-                (Some(projects), Some(room)) => projects.get(&room.project).cloned().unwrap_or_default(),
-                (Some(projects), None) => projects.values().flatten().cloned().collect(),
+                (Some(projects), Some(room)) => {
+                    projects.get(&room.project).map(|pools| pools.of(&room.name)).unwrap_or_default()
+                }
+                (Some(projects), None) => {
+                    projects.values().flat_map(|pools| pools.0.values().flatten()).cloned().collect()
+                }
             };
             let found = room.filter(|_| !pools.is_empty()).and_then(|room| Some((room, self.queue(uid, &queue)?)));
             for pool in pools {
