@@ -1,8 +1,10 @@
-//! Refuses writes that add data while the disk of one of the shard's replicas is below its reserve.
+//! Refuses writes that add data while the disk of one of the shard's replicas is below its reserve. Shortly
+//! before, refuses those of the [largest projects](crate::disk_shares).
 //!
 //! The leader decides before it proposes a write, so free space never affects how a log entry applies.
 
-use conclave_raft::{DiskClaim, DiskShortage};
+use conclave_auth::{AccessibleRooms, Claims};
+use conclave_raft::{DiskClaim, VoterDisk};
 use conclave_room::{Configure, Operation, TableError};
 
 use super::{Shard, broken};
@@ -13,16 +15,23 @@ impl Shard {
     /// a retry of one that has taken effect. Such a retry adds nothing, and must get its first result.
     pub fn claim_disk_space(
         &self,
+        claims: &Claims,
         operation: &Operation,
         was_applied: impl FnOnce() -> Result<bool, TableError>,
     ) -> Result<Option<DiskClaim>, Fault> {
         if !adds_data(operation) {
             return Ok(None);
         }
-        match self.group.claim_disk_space(operation.payload_bytes()) {
-            Ok(claim) => Ok(claim),
-            Err(shortage) => was_applied().map_err(broken)?.then_some(None).ok_or_else(|| disk_full(shortage)),
-        }
+        let claim = || self.group.claim_disk_space(operation.payload_bytes()).map_err(disk_full);
+        let claimed = self.check_disk_share(claims, operation).and_then(|()| claim());
+        claimed.or_else(|fault| was_applied().map_err(broken)?.then_some(None).ok_or(fault))
+    }
+
+    fn check_disk_share(&self, claims: &Claims, operation: &Operation) -> Result<(), Fault> {
+        let Some(verdict) = self.parts.disk_shares.verdict(&self.group, &self.disk_verdict) else { return Ok(()) };
+        // Native services keep their records, such as usage and audit, with system claims.
+        let may_finish = continues_job(operation) || claims.rooms == AccessibleRooms::System;
+        if may_finish && verdict.lets_work_finish() { Ok(()) } else { verdict.check(&claims.project) }
     }
 
     /// Fails with `DISK_FULL` while the shard takes no new data.
@@ -31,8 +40,18 @@ impl Shard {
     }
 }
 
-fn disk_full(DiskShortage { space }: DiskShortage) -> Fault {
-    Fault::disk_full(space.reserve_bytes, space.free_bytes)
+fn disk_full(VoterDisk { host, space }: VoterDisk) -> Fault {
+    Fault::disk_full(&host, space.reserve_bytes, space.free_bytes)
+}
+
+/// True for the writes that need the lease of a job.
+fn continues_job(operation: &Operation) -> bool {
+    match operation {
+        Operation::UpdateJob(_) | Operation::AckDeliveries(_) => true,
+        Operation::AppendToStream(append) => append.writer.is_some(),
+        Operation::Commit(commit) => commit.writes.iter().any(continues_job),
+        _ => false,
+    }
 }
 
 /// False for the operations that clients need to consume data, to delete it or to limit it.
@@ -92,6 +111,7 @@ fn adds_data(operation: &Operation) -> bool {
         | Operation::DeleteSecret(_)
         | Operation::RevokeRoomKey(_)
         | Operation::UpdateOutbox(_)
-        | Operation::Advance(_) => false,
+        | Operation::Advance(_)
+        | Operation::AdvanceInTurns(_) => false,
     }
 }

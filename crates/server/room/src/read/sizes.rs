@@ -2,7 +2,7 @@
 
 use conclave_types::{ProjectId, RoomName, RoomNumber, RoomUid, ShardId, Slot};
 
-use super::{document_versions, list_documents, list_queues, local_header, secrets};
+use super::{DirectoryKey, document_versions, find_room, list_documents, list_queues, local_header, secrets};
 use crate::codec::Record;
 use crate::keys::Keys;
 use crate::message::MessageLogSummary;
@@ -12,6 +12,8 @@ use crate::{EncryptedSecret, FilesHeader, StateHeader, TableError, TableReads};
 
 /// Number of queues or documents that are read at once.
 const STEP: usize = 256;
+/// Approximate size of the records that every room has.
+const EMPTY_ROOM_BYTES: u64 = 256;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RoomSize {
@@ -79,6 +81,20 @@ pub fn room_size(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Resul
         file_bytes: files.embedded_bytes + files.object_bytes,
         secret_bytes: secret_bytes(reads, shard, room)?,
     })
+}
+
+/// Estimates a room's size in the store. Unlike [`room_size`], this leaves out content in object stores, and includes
+/// the room's own records and its history of state.
+pub fn size_in_store(
+    reads: &dyn TableReads,
+    shard: ShardId,
+    (slot, project, name): &DirectoryKey,
+) -> Result<u64, TableError> {
+    let Some(room) = find_room(reads, shard, *slot, project, name)? else { return Ok(0) };
+    let keys = Keys::new(shard);
+    let history = StateHeader::load(reads, &keys, room)?.map_or(0, |state| state.change_bytes);
+    let objects = FilesHeader::load(reads, &keys, room)?.object_bytes;
+    Ok((EMPTY_ROOM_BYTES + history + room_size(reads, shard, room)?.total()).saturating_sub(objects))
 }
 
 fn secret_bytes(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Result<u64, TableError> {
