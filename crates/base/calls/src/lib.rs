@@ -20,7 +20,7 @@ mod tests;
 
 pub use endpoint::{CallKey, Endpoint, OfferKey, Read, Ticket, ToolCall};
 pub use errors::tool_failure;
-pub use router::{Directory, Lookup, Mailbox, MailboxBudget, Overrun, Router, Traffic};
+pub use router::{Allowance, Directory, Lookup, Mailbox, Overrun, Router, StreamNumbers, Traffic};
 
 use conclave_proto::v1::{CallFrame, CallItem, CallSignal};
 

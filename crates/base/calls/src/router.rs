@@ -22,10 +22,26 @@ use conclave_proto::v1::{CallFrame, CallSignal, Toolkit};
 
 use crate::{Address, signal, signal_in_reply};
 pub use directory::Directory;
-pub use mailbox::{Mailbox, MailboxBudget, Overrun};
+pub use mailbox::{Mailbox, Overrun, StreamNumbers};
 
 /// A session with this many peers cannot make a new leader wait for further unknown addresses.
 const MAX_AWAITED_PEERS: usize = 16_384;
+
+/// The memory that a mailbox or a directory may use.
+pub trait Allowance: std::fmt::Debug + Send {
+    fn set_used(&mut self, bytes: usize);
+
+    fn is_used_up(&self) -> bool;
+}
+
+/// Has no limit.
+impl Allowance for () {
+    fn set_used(&mut self, _: usize) {}
+
+    fn is_used_up(&self) -> bool {
+        false
+    }
+}
 
 #[derive(Debug, Default)]
 pub struct Router {

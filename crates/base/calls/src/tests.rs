@@ -25,7 +25,7 @@ const SPARE: usize = 2;
 
 struct Room {
     router: Router,
-    budget: Arc<MailboxBudget>,
+    numbers: StreamNumbers,
     sessions: Vec<Session>,
     batches: usize,
     dropped: u64,
@@ -64,7 +64,8 @@ impl Room {
     fn new() -> Room {
         let session = |_| Session { calls: Endpoint::default(), offer: None, mailbox: None, sent: VecDeque::new() };
         let sessions = (CALLER..=SPARE).map(session).collect();
-        let mut room = Room { router: Router::default(), budget: Arc::default(), sessions, batches: 0, dropped: 0 };
+        let mut room =
+            Room { router: Router::default(), numbers: StreamNumbers::default(), sessions, batches: 0, dropped: 0 };
         (CALLER..=SPARE).for_each(|index| room.reconnect(index));
         room.offer(PROVIDER);
         room.settle();
@@ -133,7 +134,7 @@ impl Room {
 
     fn reconnect(&mut self, index: usize) {
         if self.sessions[index].mailbox.is_none() {
-            self.sessions[index].mailbox = Some(Mailbox::new(Address(index as u64), self.budget.clone()));
+            self.sessions[index].mailbox = Some(Mailbox::new(Address(index as u64), &self.numbers, Box::new(())));
             self.calls(index).resume();
         }
     }

@@ -218,6 +218,7 @@ impl Machine {
             token: settings.token.clone(),
             version_interval: Some(conclave_host::DEFAULT_VERSION_INTERVAL),
             max_shard_file_bytes: conclave_types::file::DEFAULT_MAX_SHARD_FILE_BYTES,
+            memory_bytes: 1 << 30,
             instruments: Arc::default(),
         };
         let parts = HostResources {

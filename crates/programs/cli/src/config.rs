@@ -62,6 +62,8 @@ pub struct HostConfig {
     pub zone: String,
     /// Limits on the size of the Raft log.
     pub log_bounds: LogBounds,
+    /// `None` derives the budget from the process's memory.
+    pub memory_bytes: Option<usize>,
     /// Mutual TLS on the internal port; `None` means plain text.
     pub node_tls: Option<NodeTlsConfig>,
     /// Bind address of the plain-text port for health checks and metrics, if any.
@@ -184,6 +186,8 @@ pub struct GatewayConfig {
     /// Cluster name expected in the `aud` claim of tokens; `None` if `aud` is ignored.
     pub token_audience: Option<String>,
     pub idle_timeout: std::time::Duration,
+    /// `None` derives the budget from the process's memory.
+    pub memory_bytes: Option<usize>,
     /// Home of the content of large files; `None` if all content is embedded.
     pub object_store: Option<StoreUrl>,
     pub edges: EdgesConfig,
@@ -228,6 +232,7 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
                 .required(&options::HOST_COMPACT_AFTER_ENTRIES, parse::parse_log_compaction_threshold)?,
             keep_entries: layers.required(&options::HOST_KEEP_LOG_ENTRIES, parse::log_entries_to_keep)?,
         },
+        memory_bytes: layers.optional(&options::HOST_MEMORY_MIB, parse::memory_budget)?,
         log: layers.required(&options::HOST_LOG, parse::log_filter)?,
         log_format: layers.required(&options::HOST_LOG_FORMAT, parse::log_format)?,
         cluster: ClusterConfig {
@@ -285,6 +290,7 @@ pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> R
         token_audience: layers.optional(&options::GATEWAY_TOKEN_AUDIENCE, parse::audience)?,
         idle_timeout: layers
             .required(&options::GATEWAY_IDLE_TIMEOUT, |text| parse::duration(text, 30_000..=24 * 3_600_000))?,
+        memory_bytes: layers.optional(&options::GATEWAY_MEMORY_MIB, parse::memory_budget)?,
         object_store: layers.optional(&options::CLUSTER_OBJECT_STORE, str::parse)?,
         edges,
         log: layers.required(&options::GATEWAY_LOG, parse::log_filter)?,

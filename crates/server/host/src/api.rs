@@ -44,6 +44,7 @@ mod toolkits;
 mod uploads;
 
 mod cancel_as_error;
+mod counted;
 mod shed;
 
 pub use services::add_services;

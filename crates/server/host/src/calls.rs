@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use conclave_calls::{Address, Lookup, Mailbox, MailboxBudget, Router, Traffic};
+use conclave_calls::{Address, Allowance, Lookup, Mailbox, Router, StreamNumbers, Traffic};
 use conclave_proto::v1::Toolkit;
 use conclave_telemetry::instruments::HostInstruments;
 use conclave_types::limits::CALL_RECONNECT_MS;
@@ -30,7 +30,7 @@ type Rooms = Mutex<HashMap<RoomUid, Weak<RoomCalls>>>;
 /// The calls of one shard during one term of its leader.
 pub struct Calls {
     rooms: Arc<Rooms>,
-    budget: Arc<MailboxBudget>,
+    numbers: StreamNumbers,
     began: Instant,
     instruments: Arc<HostInstruments>,
     tasks: TaskTracker,
@@ -52,11 +52,11 @@ pub fn address(session: SessionId) -> Address {
 
 impl Calls {
     pub fn new(instruments: Arc<HostInstruments>, tasks: TaskTracker, ended: CancellationToken) -> Self {
-        Calls { rooms: Arc::default(), budget: Arc::default(), began: Instant::now(), instruments, tasks, ended }
+        Calls { rooms: Arc::default(), numbers: Default::default(), began: Instant::now(), instruments, tasks, ended }
     }
 
-    pub fn new_mailbox(&self, session: SessionId) -> Arc<Mailbox> {
-        Mailbox::new(address(session), self.budget.clone())
+    pub fn new_mailbox(&self, session: SessionId, allowance: Box<dyn Allowance>) -> Arc<Mailbox> {
+        Mailbox::new(address(session), &self.numbers, allowance)
     }
 
     /// Returns a room's router, and creates it if needed.

@@ -35,7 +35,7 @@ use crate::shard::{Shard, broken};
 pub use admission::{InFlightUpdate, Outlook, PushRequest};
 pub use change::{ChangeRequest, Prepared, prepare};
 pub use describe::{describe, list};
-pub use join::{ContentKnownToClient, MissingUpdates, UpdateMissingFromReader, join};
+pub use join::{ContentKnownToClient, DocumentReader, MissingUpdates, UpdateMissingFromReader, join};
 pub use lookup::open;
 pub use restore::restore;
 

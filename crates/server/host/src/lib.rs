@@ -34,12 +34,14 @@ mod group;
 mod shard;
 
 mod backup;
+mod disk_shares;
 mod maintenance;
 
 // Helpers that the other modules of this crate share.
 mod cluster_time;
 mod faults;
 mod fields;
+mod memory;
 mod page;
 mod scope;
 mod secrets;

@@ -13,6 +13,7 @@ mod load;
 mod metrics;
 mod peer_clocks;
 mod registry;
+mod repair;
 mod replicas;
 mod reports;
 
@@ -21,7 +22,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use conclave_cluster::{Cluster, ClusterError, ClusterOptions, ClusterToken, DataFolder, LeaderHints, StartError};
+use conclave_cluster::{
+    Cluster, ClusterError, ClusterOptions, ClusterToken, DataFolder, LeaderHints, MetaClient, StartError,
+};
 use conclave_network::{HTTP2_FRAME_BYTES, Incoming};
 use conclave_proto::internal::v1::admin_service_server::AdminServiceServer;
 use conclave_raft::{Group, LogSyncer, LogWriter, RaftNode, RaftOptions};
@@ -43,6 +46,7 @@ use tracing::{error, info, warn};
 
 use crate::api;
 use crate::cluster_time::ClusterTime;
+use crate::disk_shares::DiskShares;
 use crate::documents::autosave;
 use crate::group::HostedGroup;
 use crate::maintenance::disk_space;
@@ -52,6 +56,7 @@ use crate::maintenance::readiness;
 use crate::maintenance::readiness::Observer;
 use crate::maintenance::reclaim;
 use crate::maintenance::scrub;
+use crate::memory::HostMemory;
 use crate::node::admin::Admin;
 use crate::queues::series;
 use crate::serving::Serving;
@@ -99,6 +104,8 @@ pub struct HostOptions {
     pub version_interval: Option<Duration>,
     /// Limit on the content of files that is embedded in each shard that this host leads.
     pub max_shard_file_bytes: u64,
+    /// Memory for what the host keeps for clients. The store's caches are not part of it.
+    pub memory_bytes: usize,
     /// The host's metrics; shared with the thread that drives the log writer.
     pub instruments: Arc<HostInstruments>,
 }
@@ -131,6 +138,7 @@ pub struct Host {
     cluster: Arc<Cluster>,
     serving: Arc<Serving>,
     transport: Arc<GrpcTransport>,
+    raft: Arc<RaftNode>,
     admin: Arc<Admin>,
     /// The reason why the host is not ready, if any.
     missing: watch::Receiver<Option<String>>,
@@ -166,7 +174,7 @@ impl Host {
     async fn start_tasks(options: HostOptions, parts: HostResources, drive: Drive<'_>) -> Result<Host, HostError> {
         let HostResources { folder, engine, clock, incoming, blocking } = parts;
         let (node, store) = (folder.node(), folder.store());
-        let load = Arc::new(load::LoadExchange::new(folder.path().to_owned()));
+        let load = Arc::new(load::LoadExchange::default());
         let identity = LocalIdentity::new(node, options.token.proof_for_peer_handshake(), folder.cluster());
         let lanes = PeerTransportOptions { network: options.cluster.network.clone(), ..Default::default() };
         let transport = GrpcTransport::new(lanes, identity.clone(), clock.clone());
@@ -176,6 +184,7 @@ impl Host {
         let (led, led_here) = watch::channel(LeaderHints::default());
         let groups_per_host = options.cluster.founding.groups_per_host.unwrap_or(1);
         let advertise = options.cluster.advertise.clone();
+        let hosts = MetaClient::over(options.cluster.network.clone(), options.token.clone());
         let cluster = Cluster::start(
             options.cluster,
             options.token.clone(),
@@ -189,6 +198,8 @@ impl Host {
         let cluster = Arc::new(cluster);
         let serving = Arc::new(Serving {
             groups: RwLock::default(),
+            disk_shares: Arc::new(DiskShares::new(advertise.clone(), engine.clone(), cluster.table())),
+            memory: Arc::new(HostMemory::new(options.memory_bytes)),
             shards: Arc::default(),
             table: cluster.table(),
             time: ClusterTime::new(clock.clone(), Box::new(ReportedHostClocks::new(transport.clocks(), clock.clone()))),
@@ -217,6 +228,8 @@ impl Host {
             level: ClusterFeatureLevel::of(cluster.table()),
             max_file_bytes: options.max_shard_file_bytes,
             admission: serving.admission.clone(),
+            memory: serving.memory.clone(),
+            disk_shares: serving.disk_shares.clone(),
             instruments: serving.instruments.clone(),
             clock: clock.clone(),
             voters: peer_clocks::of_voters(node, Arc::downgrade(&serving), transport.clocks(), clock.clone()),
@@ -232,6 +245,7 @@ impl Host {
             identity,
             serving: serving.clone(),
             founding: Mutex::default(),
+            blocking,
         };
         keeper.open_recorded_replicas().await?;
         let following = keeper.follow(cluster.table(), keep.clone());
@@ -245,17 +259,23 @@ impl Host {
             serving: serving.clone(),
             cluster: cluster.clone(),
             engine,
+            disk_health: raft.disk_health(),
             missing: missing.clone(),
             load,
             peers: transport.clocks(),
             stopping: CancellationToken::new(),
         };
-        let host = Host { cluster, serving, transport, admin: Arc::new(admin), missing, tasks, keeper, serve, keep };
-        host.spawn_server(incoming, &raft);
+        let admin = Arc::new(admin);
+        let host = Host { cluster, serving, transport, raft, admin, missing, tasks, keeper, serve, keep };
+        host.spawn_server(incoming, &host.raft);
         let observer = Observer { admin: host.admin.clone(), clocks: host.transport.clocks(), clock };
         host.tasks.spawn(observer.run(publisher, host.keep.clone()));
         host.tasks.spawn(announcing::publish_shards_led_here(host.serving.clone(), advertise, led, host.keep.clone()));
         host.spawn_maintenance(blocking);
+        let Serving { memory, disk_shares, shards, .. } = &*host.serving;
+        host.tasks.spawn(host.keep.clone().run_until_cancelled_owned(memory.clone().end_stalled_responses()));
+        let sharing = disk_shares.clone().run(shards.clone(), hosts, blocking);
+        host.tasks.spawn(host.keep.clone().run_until_cancelled_owned(sharing));
         Ok(host)
     }
 
@@ -300,6 +320,7 @@ impl Host {
     /// re-elected meanwhile, it transfers the leadership again. Sessions resume at the new leaders.
     pub async fn drain(&self) {
         self.admin.stopping.cancel();
+        self.raft.announce_stop();
         let meta = async {
             if let Some(group) = self.cluster.meta_group().filter(has_other_voters) {
                 // Ignore errors: this host may not be the leader, or no other replica may be ready.
@@ -388,12 +409,15 @@ impl Host {
             .http2_keepalive_interval(Some(KEEPALIVE))
             .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
             .max_concurrent_streams(MAX_STREAMS)
+            // Calls that time out during a pause of this host must not end a connection that all projects share.
+            .http2_max_pending_accept_reset_streams(Some(usize::MAX))
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_frame_size(HTTP2_FRAME_BYTES)
             .add_routes(api::add_services(pages, self.serving.clone()))
             .add_service(peer_service_checking_certificates(&self.transport, raft.handler(), directory))
             .add_service(self.cluster.meta_service())
+            .add_service(self.cluster.repair_service())
             .add_service(crate::backup::service(admin.clone()))
             .add_service(AdminServiceServer::new(admin));
         let serve = self.serve.clone();

@@ -30,18 +30,20 @@ use conclave_proto::v1;
 use conclave_proto::v1::event::Kind;
 use conclave_types::{ParticipantName, Revision, RoomName, RoomUid, SessionId, Timestamp};
 use parking_lot::{Mutex, RwLock};
+use prost::Message;
 use tokio::sync::Notify;
 
 use crate::calls::{self, Calls};
 use crate::events::hub::{Audience, Channel, EventSubject, Holder, Hub, Listener, ParticipantUid, PublishedEvent};
 use crate::faults::Fault;
 use crate::fields;
+use crate::memory::{ENTRY_BYTES, MemoryShare};
 use crate::outbox::Outbox;
 use crate::page::Page;
 use crate::shard::time::ShardTime;
 
 use lease::Lease;
-use room::{Attached, Change, PresenceChangeKind, RoomPresence};
+use room::{AttachRequest, Attached, Change, PresenceChangeKind, RoomPresence};
 
 pub use requests::uid;
 
@@ -112,13 +114,15 @@ impl Presence {
         room_name: &RoomName,
         session: Option<SessionId>,
         request: v1::AttachParticipantRequest,
+        memory: &MemoryShare,
     ) -> Result<v1::AttachParticipantResponse, Fault> {
-        let attaching = requests::attaching(claims, session, request)?;
+        let held = Arc::new(memory.charge(ENTRY_BYTES + request.encoded_len()));
+        let attaching = AttachRequest { memory: Some(held), ..requests::attaching(claims, session, request)? };
         let (name, lease_ms) = (attaching.name.clone(), attaching.lease_ms);
         let fresh = random_uid()?;
         let now = self.time.stamp();
         let attached = self.change(room, room_name, |presence| presence.attach(now, attaching, fresh));
-        let attached = attached.map_err(|error| requests::fault(error, &name))?;
+        let attached = attached.map_err(|error| requests::fault(error, &name, memory))?;
         Ok(v1::AttachParticipantResponse {
             participant: Some(participant(room_name, &attached)),
             lease: Some(duration_of_ms(lease_ms)),

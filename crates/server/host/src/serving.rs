@@ -38,6 +38,8 @@ pub struct Serving {
     pub backup_pauses: crate::backup::Pauses,
     pub instruments: Arc<HostInstruments>,
     pub admission: Arc<conclave_admission::Admission>,
+    pub memory: Arc<crate::memory::HostMemory>,
+    pub disk_shares: Arc<crate::disk_shares::DiskShares>,
     pub pools: Arc<crate::pools::Pools>,
     pub token: ClusterToken,
     pub known_claims: known_claims::KnownClaims,

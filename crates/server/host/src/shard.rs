@@ -14,6 +14,7 @@ mod room_names;
 pub mod streams;
 pub mod tables;
 pub mod time;
+mod timers;
 pub mod write_throttle;
 
 use std::collections::BTreeMap;
@@ -37,10 +38,12 @@ use tokio_util::task::TaskTracker;
 use tracing::error;
 
 pub use self::room_names::NamedRoom;
+use crate::disk_shares::{DiskShares, RecentVerdict};
 use crate::documents::compactor;
 use crate::documents::edited::Edited;
 use crate::documents::marks::Marks;
 use crate::faults::{self, Fault};
+use crate::memory::HostMemory;
 use crate::queues::counts::ShardQueueMetrics;
 use crate::shard::leadership::{LeaderDependencies, LeaderState, Tenure};
 use crate::shard::level::ClusterFeatureLevel;
@@ -74,6 +77,8 @@ pub struct ShardParts {
     pub max_file_bytes: u64,
     /// The host's queues, which charge projects for their watchers.
     pub admission: Arc<Admission>,
+    pub memory: Arc<HostMemory>,
+    pub disk_shares: Arc<DiskShares>,
     pub instruments: Arc<HostInstruments>,
     pub clock: Arc<dyn Clock>,
     pub voters: VoterClocksOf,
@@ -88,6 +93,7 @@ pub struct Shard {
     group: Group,
     parts: Arc<ShardParts>,
     signals: Arc<SharedShardState>,
+    disk_verdict: RecentVerdict,
     /// The tasks of the group's replica, which waits for them when it stops.
     tasks: TaskTracker,
     cancel: CancellationToken,
@@ -102,7 +108,8 @@ impl Shard {
         signals: Arc<SharedShardState>,
         tasks: TaskTracker,
     ) -> Arc<Shard> {
-        let shard = Arc::new(Shard { holding, group, parts, signals, tasks, cancel: CancellationToken::new() });
+        let (disk_verdict, cancel) = (RecentVerdict::default(), CancellationToken::new());
+        let shard = Arc::new(Shard { holding, group, parts, signals, disk_verdict, tasks, cancel });
         shard.spawn_until_stopped(compactor::run(shard.clone(), shard.parts.clock.clone()));
         if let Some(held) = shard.parts.held.upgrade() {
             // The source and the target of a reassignment notice it in either order.
@@ -165,6 +172,10 @@ impl Shard {
 
     pub fn admission(&self) -> &Arc<Admission> {
         &self.parts.admission
+    }
+
+    pub fn memory(&self) -> &HostMemory {
+        &self.parts.memory
     }
 
     pub fn instruments(&self) -> &HostInstruments {
@@ -342,10 +353,10 @@ impl Shard {
         let dependencies = LeaderDependencies {
             holding: self.holding,
             time: ShardTime::start(applied, self.parts.clock.clone(), (self.parts.voters)(&self.group)),
-            next_advance: self.signals.next_advance.subscribe(),
             instruments: self.signals.instruments.clone(),
         };
         let leading = LeaderState::begin(tenure, dependencies, &self.tasks);
+        self.spawn(timers::run(self.clone(), leading.clone(), self.signals.next_advance.subscribe()));
         *self.signals.leading.write() = Some(leading.clone());
         self.signals.plan_next_advance(self.id(), &*self.parts.engine);
         self.parts.leader_tasks.iter().for_each(|task| self.spawn(task(self.clone(), leading.clone())));

@@ -4,10 +4,14 @@
 //! those that load a document. Each kind is limited to one job per core. Loading has a separate limit because a loaded
 //! document takes many times its stored size in memory. While a large document is loaded, no other job loads a
 //! document.
+//!
+//! Projects take turns. Work that no client waits for, such as document compaction, counts as one more project.
 
 use std::sync::Arc;
 use std::thread::available_parallelism;
 
+use conclave_admission::{Turn, Turns};
+use conclave_types::ProjectId;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, spawn_blocking};
 use tracing::error;
@@ -18,6 +22,15 @@ use crate::faults::Fault;
 /// Stored size above which a document counts as large. While a large document is loaded, no other job loads a document.
 /// A loaded document takes up to 24 times its stored size in memory.
 const LARGE_BYTES: u64 = 2 << 20;
+
+tokio::task_local! {
+    static PROJECT: ProjectId;
+}
+
+/// Runs a client's request or session, whose jobs wait for the turns of `project`.
+pub fn on_behalf_of<F: Future>(project: ProjectId, work: F) -> impl Future<Output = F::Output> {
+    PROJECT.scope(project, work)
+}
 
 /// Selects the thread on which blocking work runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -39,12 +52,13 @@ impl Blocking {
     }
 }
 
-/// A host's worker pool for document work, limited by semaphores.
-#[derive(Debug)]
+/// A host's worker pool for document work.
 pub struct Workers {
-    requests: Arc<Semaphore>,
-    loads: Arc<Semaphore>,
-    scans: Arc<Semaphore>,
+    requests: Turns,
+    loads: Turns,
+    /// One place for each core. A large document takes them all.
+    loaded: Arc<Semaphore>,
+    scans: Turns,
     cores: u32,
     blocking: Blocking,
     paged_json_cache: PagedJsonCache,
@@ -56,15 +70,20 @@ impl Workers {
             Blocking::Threads => available_parallelism().map_or(1, |cores| cores.get()),
             Blocking::Inline => 1,
         };
-        let places = || Arc::new(Semaphore::new(cores));
         Workers {
-            requests: places(),
-            loads: places(),
-            scans: Arc::new(Semaphore::new(cores.div_ceil(2))),
+            requests: Turns::new(cores),
+            loads: Turns::new(cores),
+            loaded: Arc::new(Semaphore::new(cores)),
+            scans: Turns::new(cores.div_ceil(2)),
             cores: cores as u32,
             blocking,
             paged_json_cache: PagedJsonCache::default(),
         }
+    }
+
+    /// Returns the threads for short work that must not wait for a turn.
+    pub fn blocking(&self) -> Blocking {
+        self.blocking
     }
 
     /// Returns the cache of documents that were converted to JSON. A client that reads the JSON page by page is served
@@ -75,12 +94,12 @@ impl Workers {
 
     /// Runs `work` on the worker pool for jobs that process encoded Yjs updates. `work` must not load a Yjs document.
     pub async fn request<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Fault> {
-        run(&self.requests, 1, self.blocking, work).await
+        run(wait_for_turn(&self.requests).await, self.blocking, work).await
     }
 
     /// Runs `work`, which passes over a room's history. Such jobs get half of the cores, and never delay a document's.
     pub async fn scan<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Fault> {
-        run(&self.scans, 1, self.blocking, work).await
+        run(wait_for_turn(&self.scans).await, self.blocking, work).await
     }
 
     /// Runs `work`, which loads a document of size `bytes`. Gives `work` enough stack to load a deeply nested document
@@ -91,19 +110,24 @@ impl Workers {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Fault> {
         let places = if bytes > LARGE_BYTES { self.cores } else { 1 };
-        run(&self.loads, places, self.blocking, || conclave_document::with_large_stack(work)).await
+        let turn = wait_for_turn(&self.loads).await;
+        let places = self.loaded.clone().acquire_many_owned(places).await.map_err(|_| Fault::internal("workers"))?;
+        run((turn, places), self.blocking, || conclave_document::with_large_stack(work)).await
     }
 }
 
-/// Acquires `places` permits of the semaphore, then runs `work`. Dropping this future does not interrupt work that has
-/// started; the work keeps the permits until it finishes.
+async fn wait_for_turn(turns: &Turns) -> Turn {
+    let project = PROJECT.try_with(ProjectId::clone).ok();
+    turns.take(project.as_ref().map_or("", ProjectId::as_str)).await
+}
+
+/// Runs `work`. Dropping this future does not interrupt work that has started; the work keeps `places` until it
+/// finishes.
 async fn run<T: Send + 'static>(
-    semaphore: &Arc<Semaphore>,
-    places: u32,
+    places: impl Send + 'static,
     blocking: Blocking,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Fault> {
-    let places = semaphore.clone().acquire_many_owned(places).await.map_err(|_| Fault::internal("workers"))?;
     let done = blocking.run(move || {
         let done = work();
         drop(places);
@@ -113,4 +137,24 @@ async fn run<T: Send + 'static>(
         error!(%reason, "a document worker task panicked or was cancelled");
         Fault::internal("document")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::future::join_all;
+    use parking_lot::Mutex;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn job_of_a_second_project_overtakes_the_waiting_jobs_of_the_first() {
+        let (workers, order) = (Workers::new(Blocking::Inline), Arc::new(Mutex::new(Vec::new())));
+        let running = wait_for_turn(&workers.requests).await;
+        let jobs = ["busy"; 20].into_iter().chain(["quiet"]).map(|project| {
+            let order = order.clone();
+            on_behalf_of(project.parse().unwrap(), workers.request(move || order.lock().push(project)))
+        });
+        tokio::join!(biased; join_all(jobs), async { drop(running) });
+        assert_eq!(order.lock()[..2], ["busy", "quiet"]);
+    }
 }

@@ -9,12 +9,15 @@ use conclave_proto::v1::{ErrorReason, Toolkit};
 use conclave_types::limits::{MAX_ROOM_TOOLKIT_BYTES, MAX_SESSION_TOOLKITS};
 use prost::Message;
 
+use super::Allowance;
 use crate::{Address, errors};
 
 /// Toolkits with this prefix are private and unlisted.
 const RESERVED_PREFIX: &str = "conclave.";
 /// Takes the place of the provider in the index entry under which all participants find a public toolkit.
 const PUBLIC: &str = "";
+/// Memory that an entry of the index takes besides its toolkit.
+const INDEX_ENTRY_BYTES: usize = 512;
 
 /// Provider, toolkit name and session.
 type Key = (String, String, Address);
@@ -26,6 +29,7 @@ pub struct Directory {
     by_session: BTreeMap<Address, Vec<Arc<Toolkit>>>,
     registrations: u64,
     bytes: usize,
+    allowance: Option<Box<dyn Allowance>>,
 }
 
 impl Directory {
@@ -35,6 +39,12 @@ impl Directory {
         let start = Bound::Excluded((provider.to_owned(), after.0, after.1));
         let entries = self.index.range((start, Bound::Unbounded)).take_while(move |(key, _)| key.0 == provider);
         entries.map(|(_, (_, toolkit))| toolkit).filter(|toolkit| !toolkit.name.starts_with(RESERVED_PREFIX))
+    }
+
+    /// Counts the toolkits in `allowance` from now on.
+    pub fn count_in(&mut self, allowance: Box<dyn Allowance>) {
+        self.allowance = Some(allowance);
+        self.count();
     }
 
     pub fn remove(&mut self, session: Address, name: &str) {
@@ -55,6 +65,7 @@ impl Directory {
         let toolkit = Arc::new(toolkit);
         self.index.extend(keys(&toolkit).map(|key| (key, (self.registrations, toolkit.clone()))));
         self.by_session.entry(session).or_default().push(toolkit);
+        self.count();
         Ok(())
     }
 
@@ -95,6 +106,13 @@ impl Directory {
         self.bytes -= toolkit.encoded_len();
         for key in keys(toolkit) {
             self.index.remove(&key);
+        }
+        self.count();
+    }
+
+    fn count(&mut self) {
+        if let Some(allowance) = &mut self.allowance {
+            allowance.set_used(self.bytes + self.index.len() * INDEX_ENTRY_BYTES);
         }
     }
 }

@@ -4,30 +4,26 @@
 //! Once it has emptied, it tells their senders to resend them.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
 use conclave_proto::v1::{CallBatch, CallFrame, CallSignal};
 use parking_lot::{Mutex, MutexGuard};
 
+use super::Allowance;
 use crate::{Address, BATCH_COST, frame_cost, signal};
 
-/// Capacity of a mailbox: the credit of 32 calls.
+/// Capacity of a mailbox: the credit of 32 calls. While its allowance is used up, it takes only one batch.
 const MAILBOX_BYTES: usize = 16 << 20;
-/// Once all mailboxes of a shard hold this much, each takes only one batch.
-const SHARD_BYTES: usize = 128 << 20;
 /// The leader's own signals are never dropped. If they fill this much beyond the capacity, the stream ends.
 const SIGNAL_BYTES: usize = 4 << 20;
 /// An emptied queue is freed if it has grown beyond this many frames.
 const KEPT_FRAMES: usize = 64;
 
-/// The memory that the mailboxes of one shard share.
+/// Numbers the streams of one leader.
 #[derive(Debug, Default)]
-pub struct MailboxBudget {
-    used_bytes: AtomicUsize,
-    created: AtomicU64,
-}
+pub struct StreamNumbers(AtomicU64);
 
 /// The session has missed signals, and must resume on a new stream.
 #[derive(Debug, PartialEq, Eq)]
@@ -38,12 +34,12 @@ pub struct Mailbox {
     pub(super) address: Address,
     /// Higher for a newer stream.
     pub(super) stream: u64,
-    budget: Arc<MailboxBudget>,
     queue: Mutex<Queue>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Queue {
+    allowance: Box<dyn Allowance>,
     frames: VecDeque<CallFrame>,
     bytes: usize,
     /// The senders whose frames were dropped.
@@ -53,9 +49,11 @@ struct Queue {
 }
 
 impl Mailbox {
-    pub fn new(address: Address, budget: Arc<MailboxBudget>) -> Arc<Self> {
-        let stream = budget.created.fetch_add(1, Ordering::Relaxed) + 1;
-        Arc::new(Mailbox { address, stream, budget, queue: Mutex::default() })
+    pub fn new(address: Address, numbers: &StreamNumbers, allowance: Box<dyn Allowance>) -> Arc<Self> {
+        let stream = numbers.0.fetch_add(1, Ordering::Relaxed) + 1;
+        let (frames, refused) = (VecDeque::new(), BTreeMap::new());
+        let queue = Queue { allowance, frames, bytes: 0, refused, is_overrun: false, reader: None };
+        Arc::new(Mailbox { address, stream, queue: Mutex::new(queue) })
     }
 
     /// Takes the next batch for the session.
@@ -78,8 +76,8 @@ impl Mailbox {
         });
         let count = fitting.count();
         let frames = queue.frames.drain(..count).collect();
-        queue.bytes -= cost;
-        self.budget.used_bytes.fetch_sub(cost, Ordering::Relaxed);
+        let bytes = queue.bytes - cost;
+        queue.set_bytes(bytes);
         if queue.frames.is_empty() {
             self.emptied(queue);
         }
@@ -88,15 +86,14 @@ impl Mailbox {
 
     /// Queues a frame of another session. Returns false if the frame was dropped.
     pub(super) fn deliver(&self, frame: CallFrame, sender: &Arc<Mailbox>) -> bool {
-        let is_short = self.budget.used_bytes.load(Ordering::Relaxed) >= SHARD_BYTES;
         let mut queue = self.queue.lock();
         // After one dropped frame, all frames are dropped until the mailbox is empty, so that no sender starves.
-        let is_full = queue.bytes >= if is_short { BATCH_COST } else { MAILBOX_BYTES };
+        let is_full = queue.bytes >= if queue.allowance.is_used_up() { BATCH_COST } else { MAILBOX_BYTES };
         if is_full || !queue.refused.is_empty() {
             queue.refused.insert(sender.address, Arc::downgrade(sender));
             return false;
         }
-        self.push(queue, frame);
+        Mailbox::push(queue, frame);
         true
     }
 
@@ -105,7 +102,7 @@ impl Mailbox {
         let mut queue = self.queue.lock();
         queue.is_overrun |= queue.bytes >= MAILBOX_BYTES + SIGNAL_BYTES;
         if !queue.is_overrun {
-            self.push(queue, signal);
+            Mailbox::push(queue, signal);
         }
     }
 
@@ -114,10 +111,9 @@ impl Mailbox {
         self.queue.lock().refused.remove(&sender);
     }
 
-    fn push(&self, mut queue: MutexGuard<'_, Queue>, frame: CallFrame) {
-        let cost = frame_cost(&frame);
-        queue.bytes += cost;
-        self.budget.used_bytes.fetch_add(cost, Ordering::Relaxed);
+    fn push(mut queue: MutexGuard<'_, Queue>, frame: CallFrame) {
+        let bytes = queue.bytes + frame_cost(&frame);
+        queue.set_bytes(bytes);
         queue.frames.push_back(frame);
         let reader = queue.reader.take();
         drop(queue);
@@ -140,8 +136,9 @@ impl Mailbox {
     }
 }
 
-impl Drop for Mailbox {
-    fn drop(&mut self) {
-        self.budget.used_bytes.fetch_sub(self.queue.get_mut().bytes, Ordering::Relaxed);
+impl Queue {
+    fn set_bytes(&mut self, bytes: usize) {
+        self.bytes = bytes;
+        self.allowance.set_used(bytes);
     }
 }

@@ -67,14 +67,14 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let config = super::containers::complete_dev(config, &url, &folder)?;
 
     let cluster = cluster_config(&config, &token);
-    let mut hosts = Vec::new();
+    let memory_bytes = host::Bounds::default_memory_bytes(plan.hosts.len() + 1);
+    let (bounds, mut hosts) = (host::Bounds { log: LogBounds::DEFAULT, memory_bytes }, Vec::new());
     for (index, listener) in listeners.into_iter().enumerate() {
         let advertise = plan.hosts[index].clone();
         let origin = Origin::founder(plan.hosts.clone(), &advertise)?;
         let data = DataFolder::open(folder.join(format!("host-{index}")), &token, origin)?;
         let connections = Connections::new(listener, node_tls.as_ref(), &advertise)?;
-        let host =
-            host::start(&cluster, LogBounds::DEFAULT, String::new(), Vec::new(), advertise, data, connections).await?;
+        let host = host::start(&cluster, bounds, String::new(), Vec::new(), advertise, data, connections).await?;
         telemetry.export(named(format!("host-{index}")), host.host.figures());
         hosts.push(host);
     }
@@ -82,7 +82,8 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let told = shutdown_signal();
     let stop = CancellationToken::new();
     let network = network_to_hosts(node_tls.as_ref())?;
-    let options = GatewayOptions { network, objects, ..GatewayOptions::default() };
+    let memory_bytes = crate::memory::default_budget_bytes(plan.hosts.len() + 1);
+    let options = GatewayOptions { network, objects, memory_bytes, ..GatewayOptions::default() };
     let parts = |options| Parts::new(plan.hosts.clone(), token.clone(), options);
     let mut node = worker::Node::new(parts(options.clone()), &config.edges, &config.jobs, stop.clone())?;
     ports.figures.extend(node.worker.figures());

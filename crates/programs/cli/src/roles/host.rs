@@ -51,8 +51,10 @@ pub async fn run(config: HostConfig) -> Result<()> {
         Origin::Founder { .. } => config.bootstrap.join.iter().map(Address::to_string).collect(),
         Origin::Joined => config.bootstrap.other_hosts(&advertise),
     };
+    let memory_bytes = config.memory_bytes.unwrap_or_else(|| Bounds::default_memory_bytes(1));
+    let bounds = Bounds { log: config.log_bounds, memory_bytes };
     let running = tokio::select! {
-        running = start(&config.cluster, config.log_bounds, config.zone, join, advertise, folder, connections) => running?,
+        running = start(&config.cluster, bounds, config.zone, join, advertise, folder, connections) => running?,
         stop = &mut told => {
             info!("stopping: it has not served yet");
             return stop;
@@ -177,10 +179,27 @@ impl Connections {
     }
 }
 
+/// The store's caches get three eighths of a host's memory, up to this size. More would only repeat the page cache.
+pub(super) const MAX_STORE_CACHE_BYTES: usize = 192 << 20;
+
+/// The limits of one host.
+#[derive(Clone, Copy)]
+pub(super) struct Bounds {
+    pub log: LogBounds,
+    pub memory_bytes: usize,
+}
+
+impl Bounds {
+    /// A host gets twice a gateway's budget, because its own includes the store's caches.
+    pub fn default_memory_bytes(roles: usize) -> usize {
+        2 * crate::memory::default_budget_bytes(roles)
+    }
+}
+
 /// Starts one host. `conclave dev` calls this function once for each of its hosts.
 pub(super) async fn start(
     cluster: &ClusterConfig,
-    log_bounds: LogBounds,
+    bounds: Bounds,
     zone: String,
     join: Vec<String>,
     advertise: String,
@@ -188,7 +207,8 @@ pub(super) async fn start(
     connections: Connections,
 ) -> Result<RunningHost> {
     store::wait_until_unlocked(&folder).await?;
-    let engine: Arc<dyn Engine> = Arc::new(store::open(&folder)?);
+    let cache_bytes = MAX_STORE_CACHE_BYTES.min(bounds.memory_bytes / 8 * 3);
+    let engine: Arc<dyn Engine> = Arc::new(store::open(&folder, cache_bytes)?);
     if let Some(bytes) = cluster.disk_reserve_bytes {
         engine.set_disk_reserve(bytes);
     }
@@ -215,14 +235,15 @@ pub(super) async fn start(
             heartbeat_interval: cluster.timings.heartbeat,
             election_timeout_min: cluster.timings.election_min,
             election_timeout_max: cluster.timings.election_max,
-            compact_after_entries: log_bounds.compact_after_entries,
-            keep_log_entries: log_bounds.keep_entries,
+            compact_after_entries: bounds.log.compact_after_entries,
+            keep_log_entries: bounds.log.keep_entries,
             snapshot_bytes_per_second: cluster.copy_bytes_per_second,
             ..RaftOptions::default()
         },
         token: cluster.token.clone(),
         version_interval: cluster.version_interval,
         max_shard_file_bytes: cluster.shard_file_bytes,
+        memory_bytes: bounds.memory_bytes - cache_bytes,
         instruments: instruments.clone(),
     };
     let parts = HostResources {

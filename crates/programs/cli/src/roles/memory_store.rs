@@ -8,7 +8,7 @@ use conclave_storage::MemoryEngine;
 pub const KEEPS_DATA: bool = false;
 
 /// Returns an empty store; the folder holds only the host's identity.
-pub fn open(_folder: &DataFolder) -> Result<MemoryEngine> {
+pub fn open(_folder: &DataFolder, _cache_bytes: usize) -> Result<MemoryEngine> {
     Ok(MemoryEngine::new())
 }
 

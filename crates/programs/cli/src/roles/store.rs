@@ -38,6 +38,8 @@ enum Opened {
 /// be shutting down.
 const STORE_LOCK_TIMEOUT: Duration = Duration::from_secs(15);
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
+/// Large values get the store's cache divided by this number.
+const BLOB_CACHE_DIVISOR: usize = 6;
 
 /// Waits until no other process has the store open. Another process may still be changing the store's files, and a
 /// partly changed store would look damaged.
@@ -74,8 +76,10 @@ pub fn is_locked(path: &Path) -> io::Result<bool> {
 
 /// Opens the store in the data folder. If the store later finds corrupt or missing data, the host marks the store as
 /// damaged in the data folder and aborts the process.
-pub fn open(folder: &DataFolder) -> Result<RocksEngine> {
-    let engine = open_or_replace(folder)?;
+pub fn open(folder: &DataFolder, cache_bytes: usize) -> Result<RocksEngine> {
+    let blob_cache_bytes = cache_bytes / BLOB_CACHE_DIVISOR;
+    let block_cache_bytes = cache_bytes - blob_cache_bytes;
+    let engine = open_or_replace(folder, &RocksOptions { block_cache_bytes, blob_cache_bytes, ..Default::default() })?;
     // The root of a volume may belong to another user, but the store is this process's own.
     let _ = close_to_others(folder.path());
     let store = folder.store_path();
@@ -91,9 +95,9 @@ fn close_to_others(path: &Path) -> io::Result<()> {
     }
 }
 
-fn open_or_replace(folder: &DataFolder) -> Result<RocksEngine> {
+fn open_or_replace(folder: &DataFolder, options: &RocksOptions) -> Result<RocksEngine> {
     if folder.condemned().is_none() {
-        match open_current_store(folder)? {
+        match open_current_store(folder, options)? {
             Opened::Whole(engine) => return Ok(*engine),
             Opened::Damaged(reason) => {
                 folder.check_peers_can_rebuild_store(&reason)?;
@@ -109,18 +113,18 @@ fn open_or_replace(folder: &DataFolder) -> Result<RocksEngine> {
         "the store must not be used again: this host goes on with an empty one, and its replicas are rebuilt from their \
          peers; the old store is kept to be looked at until the next one is condemned"
     );
-    match open_current_store(folder)? {
+    match open_current_store(folder, options)? {
         Opened::Whole(engine) => Ok(*engine),
         Opened::Damaged(reason) => bail!("a new store is damaged already ({reason}): replace the disk"),
     }
 }
 
-fn open_current_store(folder: &DataFolder) -> Result<Opened> {
+fn open_current_store(folder: &DataFolder, options: &RocksOptions) -> Result<Opened> {
     let store = folder.store_path();
     if folder.is_store_created() && !RocksEngine::exists(&store)? {
         return Ok(Opened::Damaged(format!("{} holds no database, and it did", store.display())));
     }
-    match RocksEngine::open(&store, RocksOptions::default(), abort_on_damage(folder.verdict())) {
+    match RocksEngine::open(&store, options.clone(), abort_on_damage(folder.verdict())) {
         Ok(engine) => {
             folder.mark_store_created()?;
             Ok(Opened::Whole(Box::new(engine)))
@@ -164,7 +168,7 @@ mod tests {
     /// the store is replaced.
     fn write_to_store_and_get_generation(path: &Path) -> u32 {
         let folder = folder(path);
-        let engine = open(&folder).expect("a store");
+        let engine = open(&folder, 1 << 20).expect("a store");
         let mut batch = WriteBatch::new();
         batch.put(Family::Node, *b"key", *b"value");
         engine.write(batch).expect("written");
@@ -197,7 +201,7 @@ mod tests {
         fs::remove_file(root.path().join("store/SYNCED")).expect("damaged");
         assert!(write_to_store_and_get_generation(root.path()) > 1);
         assert!(root.path().join("store/CURRENT").exists(), "kept to be looked at");
-        let engine = open(&folder(root.path())).expect("a store");
+        let engine = open(&folder(root.path()), 1 << 20).expect("a store");
         assert_eq!(engine.damage().reported(), None);
     }
 
@@ -215,9 +219,9 @@ mod tests {
     fn locked_store_fails_startup_and_is_not_marked_damaged() {
         let root = tempfile::tempdir().expect("a folder");
         let first = folder(root.path());
-        let _in_use = open(&first).expect("a store");
+        let _in_use = open(&first, 1 << 20).expect("a store");
         let again = folder(root.path());
-        let refused = open(&again).map(drop).expect_err("locked").to_string();
+        let refused = open(&again, 1 << 20).map(drop).expect_err("locked").to_string();
         assert!(refused.contains("cannot be opened"), "{refused}");
         assert_eq!((again.store(), again.condemned()), (1, None));
     }

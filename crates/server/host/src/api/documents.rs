@@ -201,6 +201,7 @@ impl Handler for v1::SendAwarenessRequest {
             let sender = &ctx.claims.participant;
             let document = documents::open(&ctx.shard, &ctx.leading, ctx.room, &path, false, sender).await?;
             let document = (ctx.room, document.number);
+            let sender = (sender, &ctx.shard.memory().connections.of(&ctx.claims));
             let receivers =
                 ctx.leading.awareness.send(&ctx.leading.hub, document, path, sender, ctx.session(), self.payload);
             Ok(v1::SendAwarenessResponse { receiver_count: receivers as u32 })

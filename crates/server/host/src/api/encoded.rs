@@ -10,12 +10,15 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::metadata::MetadataMap;
 
 use super::calls::{PublicApi, Unary};
+use crate::memory::MemoryShare;
 
 /// Length of a gRPC message's prefix.
 const PREFIX_BYTES: usize = 5;
+/// Size from which a response counts against its caller's share of memory. A smaller one fits its stream's window.
+const COUNTED_BYTES: usize = 16 << 10;
 
-/// An encoded response, with its gRPC prefix.
-pub struct Prefixed(pub Bytes);
+/// An encoded response with its gRPC prefix, and the share against which it counts.
+pub struct Prefixed(pub Bytes, pub Option<MemoryShare>);
 
 /// Starts one method on an encoded request.
 pub type Start = for<'a> fn(&'a PublicApi, MetadataMap, Bytes) -> BoxFuture<'a, Result<Prefixed, Status>>;
@@ -26,13 +29,16 @@ pub fn start<R: Unary>(
     request: Bytes,
 ) -> BoxFuture<'_, Result<Prefixed, Status>> {
     Box::pin(async move {
+        let bytes = request.len();
         let request = R::decode(request).map_err(|error| ApiError::new(ErrorReason::Malformed, error.to_string()))?;
-        let response = api.unary(metadata, request).await?;
+        let claims = api.serving.claims(&metadata)?;
+        drop(metadata);
+        let response = api.unary(claims.clone(), request, bytes).await?;
         let length = response.encoded_len();
         let mut prefixed = BytesMut::with_capacity(PREFIX_BYTES + length);
         prefixed.put_uint(length as u64, PREFIX_BYTES);
         response.encode_raw(&mut prefixed);
-        Ok(Prefixed(prefixed.freeze()))
+        Ok(Prefixed(prefixed.freeze(), (length >= COUNTED_BYTES).then(|| api.serving.memory.output.of(&claims))))
     })
 }
 
@@ -58,7 +64,7 @@ impl Encoder for BytesCodec {
     type Item = Prefixed;
     type Error = Status;
 
-    fn encode(&mut self, Prefixed(response): Prefixed, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+    fn encode(&mut self, Prefixed(response, _): Prefixed, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
         // Tonic writes the prefix itself.
         buffer.put_slice(&response[PREFIX_BYTES..]);
         Ok(())

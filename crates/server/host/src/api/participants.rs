@@ -13,7 +13,9 @@ impl Handler for v1::AttachParticipantRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        ctx.leading.presence.attach(&ctx.claims, ctx.room, &ctx.room_name, ctx.session(), self).map(Admitted::Done)
+        let memory = ctx.shard.memory().connections.of(&ctx.claims);
+        let attached = ctx.leading.presence.attach(&ctx.claims, ctx.room, &ctx.room_name, ctx.session(), self, &memory);
+        attached.map(Admitted::Done)
     }
 }
 

@@ -27,6 +27,7 @@ use tower::{ServiceExt, service_fn};
 use super::bundles::Bundles;
 use super::calls::PublicApi;
 use super::cancel_as_error::PeerCancellationAsStreamError;
+use super::counted::{CountOutput, counted};
 use super::encoded::{self, BytesCodec, Start};
 use super::handler::StreamHandler;
 use super::shed::Shed;
@@ -36,7 +37,7 @@ use crate::serving::Serving;
 /// Bytes allowed for a message's other fields, in addition to a body of maximum size.
 const ENVELOPE_BYTES: usize = 64 << 10;
 const MAX_REQUEST_BYTES: usize = MAX_UNARY_BYTES + ENVELOPE_BYTES;
-/// Maximum concurrent unary calls per service; further calls are rejected as overloaded.
+/// Maximum concurrent calls of a service that no client calls directly; further calls are rejected as overloaded.
 const MAX_UNARY_CALLS: usize = 8_192;
 
 /// Adds all services that gateways call.
@@ -44,14 +45,17 @@ pub fn add_services(routes: Routes, serving: Arc<Serving>) -> Routes {
     let api = PublicApi { serving };
     let consumers = ConsumerServiceServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
     let sessions = SessionServiceServer::new(api.clone()).max_decoding_message_size(MAX_FRAME_BYTES + ENVELOPE_BYTES);
-    add_public_services(routes, &api)
-        .add_service(BundleServiceServer::new(Bundles::new(api.clone(), MAX_UNARY_CALLS)))
-        .add_service(Shed::new(HostPoolServiceServer::new(api.clone()), MAX_UNARY_CALLS))
+    let memory = api.serving.memory.clone();
+    // The shares of memory refuse a client's calls first, so that no project can use up this number.
+    let max_calls = MAX_UNARY_CALLS.max(memory.max_calls());
+    add_public_services(routes, &api, max_calls)
+        .add_service(BundleServiceServer::new(Bundles::new(api.clone(), max_calls)))
+        .add_service(CountOutput(Shed::new(HostPoolServiceServer::new(api.clone()), max_calls), memory.clone()))
         .add_service(Shed::new(consumers, MAX_UNARY_CALLS))
         .add_service(Shed::new(DirectoryServiceServer::new(api.clone()), MAX_UNARY_CALLS))
         .add_service(Shed::new(RoomLivesServiceServer::new(api.clone()), MAX_UNARY_CALLS))
         .add_service(Shed::new(RoomKeyLookupServiceServer::new(api), MAX_UNARY_CALLS))
-        .add_service(PeerCancellationAsStreamError(sessions))
+        .add_service(CountOutput(PeerCancellationAsStreamError(sessions), memory))
 }
 
 /// Returns the write with this gRPC path, or `None` if there is no such write.
@@ -69,10 +73,10 @@ enum Serve {
 }
 
 /// Gives each service a route of its own, and thereby its own limit of concurrent calls.
-fn add_public_services(routes: Routes, api: &PublicApi) -> Routes {
+fn add_public_services(routes: Routes, api: &PublicApi, max_calls: usize) -> Routes {
     let router = SERVICES.iter().fold(routes.into_axum_router(), |router, name| {
         let api = api.clone();
-        let service = Shed::new(service_fn(move |request| serve(api.clone(), request)), MAX_UNARY_CALLS);
+        let service = Shed::new(service_fn(move |request| serve(api.clone(), request)), max_calls);
         let service = service.map_request(|request: axum::extract::Request| request.map(Body::new));
         router.route_service(&format!("/{name}/{{*rest}}"), service)
     });
@@ -80,17 +84,21 @@ fn add_public_services(routes: Routes, api: &PublicApi) -> Routes {
 }
 
 async fn serve(api: PublicApi, request: http::Request<Body>) -> Result<http::Response<Body>, Infallible> {
-    Ok(match HANDLERS.get(request.uri().path().as_bytes()) {
+    let response = match HANDLERS.get(request.uri().path().as_bytes()) {
         Some(Serve::Unary(_, start)) => serve_unary(&api, *start, request).await,
         Some(Serve::Stream(open)) => open(&api, request).await,
         None => Status::unimplemented("").into_http(),
-    })
+    };
+    Ok(api.serving.memory.count_output(response))
 }
 
 async fn serve_unary(api: &PublicApi, start: Start, request: http::Request<Body>) -> http::Response<Body> {
     let method = service_fn(|request: Request<Bytes>| {
         let (metadata, _, request) = request.into_parts();
-        start(api, metadata, request).map_ok(Response::new)
+        start(api, metadata, request).map_ok(|mut response| match response.1.take() {
+            Some(share) => counted(response, share),
+            None => Response::new(response),
+        })
     });
     Grpc::new(BytesCodec).max_decoding_message_size(MAX_REQUEST_BYTES).unary(method, request).await
 }

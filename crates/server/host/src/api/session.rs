@@ -12,7 +12,7 @@
 //! had caught up before the session moved to this host. Those events are always available in time, because the leader
 //! publishes a command's events before it returns the command's outcome.
 //!
-//! Four limits apply to a session:
+//! Four limits apply to a session, besides its shares of [memory](crate::memory):
 //! - At the limit of frames that the host has not yet answered, the host stops reading the stream.
 //! - At the limit of write frames whose replies the client has not acknowledged, the host refuses further write frames.
 //! - At the limit of subscriptions, the host refuses further subscriptions.
@@ -21,6 +21,7 @@
 mod admission;
 mod attach;
 mod call_port;
+mod memory;
 mod outbound;
 mod replies;
 mod sending;
@@ -52,6 +53,7 @@ use tonic::Status;
 use super::context::Context;
 use super::handler::{Admitted, Reply};
 use crate::faults::{self, Fault};
+use crate::memory::MemoryShare;
 
 use attach::Attachment;
 pub use attach::{Handshake, attach};
@@ -87,6 +89,8 @@ pub struct Session {
     reopening: FuturesUnordered<OpeningFuture>,
     window: Window,
     tickets: SessionTickets,
+    /// The share of memory for the frames in progress.
+    requests: MemoryShare,
     /// The frame that waits for its turn. The host reads no further frame meanwhile.
     held: Option<ReceivedFrame>,
     /// Cache of the last queue to which this session sent items without options. Holds the raw name from the request
@@ -132,6 +136,7 @@ impl Session {
     pub fn new(ctx: Context, at: Attachment, out: Outbound, calls: CallPort, tickets: SessionTickets) -> Self {
         let termination = Termination::begin(&ctx, &at);
         Session {
+            requests: ctx.shard.memory().requests.of(&ctx.claims),
             ctx,
             at,
             outbound: out,
@@ -197,6 +202,7 @@ impl Session {
             let readable = open
                 && paused_until.is_none()
                 && self.held.is_none()
+                && (self.pending_replies.is_empty() || self.requests.has_room(0))
                 && self.pending_replies.len() < MAX_UNANSWERED
                 && self.receives.len() < MAX_WAITING_RECEIVES;
             tokio::select! {
@@ -255,7 +261,7 @@ impl Session {
             ReceivedBody::OversizedCallBatch(frames) => Err(oversized_call_batch(frames)),
             ReceivedBody::Asked(body) => match *body {
                 Asked::Subscribe(request) => return self.subscribe(sequence, frame.subscription, request).await,
-                body => self.admit(sequence, body).await,
+                body => self.admit(sequence, body).await.map(|work| self.count_memory(sequence, work, bytes)),
             },
         };
         match admitted {
@@ -333,7 +339,7 @@ impl Session {
     ) -> Result<Reply<Body>, Fault> {
         let (shard, at) = (&self.ctx.shard, &self.at);
         let last_applied = || conclave_room::read::last_applied_frame(&shard.tables(), shard.id(), at.room, at.session);
-        let claim = shard.claim_disk_space(operation, || Ok(sequence <= last_applied()?))?;
+        let claim = shard.claim_disk_space(&self.ctx.claims, operation, || Ok(sequence <= last_applied()?))?;
         self.window.open(sequence, bytes)?;
         let Some(claim) = claim else { return Ok(reply) };
         Ok(Box::new(move |ctx, outcome| {
@@ -372,6 +378,7 @@ impl Session {
         if self.gathered.is_empty() {
             return Ok(());
         }
+        let memory = self.requests.charge(self.gathered_bytes);
         let pause = self.ctx.leading.proposer.session_pause_after_write(std::mem::take(&mut self.gathered_bytes));
         if !pause.is_zero() {
             self.paused_until = Some(Instant::now() + pause);
@@ -379,9 +386,9 @@ impl Session {
         let commands = std::mem::take(&mut self.gathered);
         let frames = std::mem::take(&mut self.gathered_frames);
         let passage = self.gathered_passages.drain(..).collect();
-        match self.ctx.leading.proposer.queue(commands, passage).await {
+        match self.ctx.leading.proposer.queue(Some(&self.ctx.claims.project), commands, passage).await {
             Ok(outcomes) => {
-                self.pending_replies.proposed(outcomes, frames);
+                self.pending_replies.proposed(outcomes, frames, memory);
                 Ok(())
             }
             Err(unproposed) => Err(self.ctx.shard.unproposed(unproposed).into()),

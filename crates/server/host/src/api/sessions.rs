@@ -10,13 +10,16 @@ use conclave_proto::resource::RoomPath;
 use conclave_proto::v1;
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::server_frame::Body;
-use futures::Stream;
+use futures::{FutureExt, Stream};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::calls::PublicApi;
 use super::context::Context;
+use super::counted::counted;
 use super::session::{CallPort, Handshake, Session, attach, outbound};
 use crate::faults::{self, Fault};
+use crate::memory::CONNECTION_BYTES;
+use crate::workers;
 
 #[tonic::async_trait]
 impl SessionService for PublicApi {
@@ -35,10 +38,12 @@ impl SessionService for PublicApi {
         let Asked::Hello(hello) = *first else { return Err(Fault::hello_expected().into()) };
         let RoomPath { room } = hello.room.parse::<RoomPath>().map_err(Fault::from)?;
         let ctx = Context::locate(&self.serving, claims, room).await?;
+        let memory = self.serving.memory.connections.of(&ctx.claims).take(CONNECTION_BYTES)?;
         let secrets = self.serving.secrets()?;
         let Handshake { attachment, welcome, resuming } = attach(&ctx, &secrets, hello).await?;
 
-        let (outbound, replies) = outbound();
+        let output = self.serving.memory.output.of(&ctx.claims);
+        let (outbound, replies) = outbound(output.clone());
         let welcome = v1::ServerFrame { body: Some(Body::Welcome(welcome)), ..Default::default() };
         if outbound.try_send(welcome).is_err() {
             return Err(Fault::internal("welcome").into());
@@ -49,8 +54,9 @@ impl SessionService for PublicApi {
         let tickets = SessionTickets::new(self.serving.admission.clone(), flow);
         let session = Session::new(ctx.clone(), attachment, outbound, calls, tickets);
         drop(resuming);
-        ctx.shard.spawn(session.run(Box::pin(inbound)));
-        Ok(Response::new(Box::pin(replies)))
+        let running = session.run(Box::pin(inbound)).map(move |()| drop(memory));
+        ctx.shard.spawn(workers::on_behalf_of(ctx.claims.project.clone(), running));
+        Ok(counted(Box::pin(replies), output))
     }
 
     async fn get_limits(

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use conclave_calls::{Address, validate};
 use conclave_proto::v1::{self, ErrorReason};
+use prost::Message;
 
 use super::context::Context;
 use super::handler::{Admission, Admitted, Handler};
 use super::target::Room;
 use crate::faults::Fault;
+use crate::memory::{CallMemory, ENTRY_BYTES};
 use crate::page::Page;
 use crate::{calls, fields, scope};
 
@@ -23,7 +25,12 @@ impl Handler for v1::RegisterToolkitRequest {
         toolkit.identity = ctx.claims.participant.to_string();
         toolkit.address = calls::address(session).0;
         let room = ctx.leading.calls.room(ctx.room);
-        room.router.lock().register(toolkit)?;
+        let share = ctx.shard.memory().connections.of_room(&ctx.claims.project, &ctx.room_name);
+        let _reserved = share.take_or_refuse(ENTRY_BYTES + toolkit.encoded_len(), ErrorReason::CallLimit)?;
+        let mut router = room.router.lock();
+        router.register(toolkit)?;
+        router.toolkits.count_in(CallMemory::new(share));
+        drop(router);
         room.registered.notify_waiters();
         Ok(Admitted::Done(v1::RegisterToolkitResponse {}))
     }

@@ -14,7 +14,7 @@ fn new_leader() -> Calls {
 
 fn register(calls: &Calls) -> (Arc<RoomCalls>, Arc<Mailbox>) {
     let room = calls.room(ROOM);
-    let mailbox = calls.new_mailbox(SESSION);
+    let mailbox = calls.new_mailbox(SESSION, Box::new(()));
     room.router.lock().connect(&mailbox);
     let toolkit =
         Toolkit { name: "kit".into(), provider: "ada".into(), address: address(SESSION).0, ..Default::default() };

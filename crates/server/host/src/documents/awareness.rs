@@ -18,6 +18,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_admission::Held;
 use conclave_proto::events::EncodedEvent;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;
@@ -27,6 +28,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::events::hub::{Audience, Channel, EventSubject, Hub, PublishedEvent};
+use crate::memory::{ENTRY_BYTES, MemoryShare};
 use crate::shard::time::ShardTime;
 
 use sources::{Source, Sources};
@@ -54,6 +56,7 @@ struct Shown {
     participant: ParticipantName,
     session: Option<SessionId>,
     event: Arc<PublishedEvent>,
+    _memory: Arc<Held>,
 }
 
 impl Awareness {
@@ -88,17 +91,18 @@ impl Awareness {
     }
 
     /// Forwards an awareness payload to all streams that have the document open, and returns the number of those
-    /// streams. An empty payload means that the sender has left the document.
+    /// streams. An empty payload means that the sender has left the document. If the sender's share of memory has no
+    /// room for the payload, later subscribers do not get it.
     pub fn send(
         &self,
         hub: &Hub,
         document: (RoomUid, DocumentNumber),
         path: DocumentPath,
-        sender: &ParticipantName,
+        sender: (&ParticipantName, &MemoryShare),
         session: Option<SessionId>,
         payload: Bytes,
     ) -> usize {
-        let source = Source { document, number: awareness_source_id(session, sender) };
+        let source = Source { document, number: awareness_source_id(session, sender.0) };
         self.show(hub, source, path, sender, session, payload)
     }
 
@@ -109,7 +113,7 @@ impl Awareness {
         hub: &Hub,
         source: Source,
         path: DocumentPath,
-        participant: &ParticipantName,
+        (participant, memory): (&ParticipantName, &MemoryShare),
         session: Option<SessionId>,
         payload: Bytes,
     ) -> usize {
@@ -122,10 +126,11 @@ impl Awareness {
         showing.publish_removed_awareness_states(hub, now);
         if leaves {
             showing.sources.hide(source);
-        } else {
+        } else if let Ok(held) = memory.take(ENTRY_BYTES + bytes) {
             let is_first = showing.sources.next().is_none();
-            let shown = Shown { path, participant: participant.clone(), session, event: event.clone() };
-            let driven_out = showing.sources.show(now, source, session, bytes, shown);
+            let shown =
+                Shown { path, participant: participant.clone(), session, event: event.clone(), _memory: held.into() };
+            let driven_out = showing.sources.show(now, source, session, shown);
             showing.gone.extend(driven_out);
             showing.publish_removed_awareness_states(hub, now);
             if is_first {

@@ -35,11 +35,13 @@ mod turns;
 
 use std::sync::Arc;
 
-use conclave_proto::v1;
+use conclave_admission::Held;
+use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::{Clocks, DocumentPath, JobId, KeyPrefix, KeySelector, Revision};
 use tokio::sync::Notify;
 
 use crate::faults::Fault;
+use crate::memory::ENTRY_BYTES;
 use crate::queues::consume::{Consume, Deliveries};
 use crate::scope;
 use crate::shard::time::ShardTime;
@@ -90,6 +92,7 @@ pub struct Feed {
     live: bool,
     kind: Kind,
     time: Arc<ShardTime>,
+    _memory: Held,
 }
 
 enum Kind {
@@ -124,6 +127,8 @@ pub async fn open_with_shared_document_permits(
     turns: InMemoryDocumentPermits,
 ) -> Result<Feed, Fault> {
     let time = at.leading.time.clone();
+    let memory =
+        at.shard.memory().connections.of(&at.claims).take_or_refuse(ENTRY_BYTES, ErrorReason::SubscriptionLimit)?;
     let kind = match subject {
         Subject::Room { topics } => {
             let topics = room::Topics::of(&at.claims, &topics)?;
@@ -179,7 +184,7 @@ pub async fn open_with_shared_document_permits(
             Kind::Deliveries(Deliveries::begin(at, asked, wake))
         }
     };
-    Ok(Feed { live: false, time, kind })
+    Ok(Feed { live: false, time, kind, _memory: memory })
 }
 
 impl Feed {

@@ -3,7 +3,7 @@
 //! The hub has one channel per event source, such as a document or a room's messages. A channel exists while it has
 //! listeners. Each channel keeps its newest events, already encoded, in a ring buffer. A listener holds only a position
 //! in the ring buffer, and reads when its stream has capacity. A slow listener therefore delays no other listener.
-//! Events that every listener has read are released when the next event is published.
+//! Events that every listener has read are released when the next event is published, and large ones sooner.
 //!
 //! If the ring buffer evicts events that a listener has not read, the hub tells the listener that it fell behind. The
 //! listener reads the missed events from storage instead. Events that are never stored, such as ephemeral messages, are
@@ -13,8 +13,8 @@
 //! joins the channel and then reads storage: events from before the join are in storage, and later events are in the
 //! ring buffer. An event may be in both places; the listener recognises the duplicate by its revision.
 //!
-//! A ring buffer has limits on the number of events and on their total size. Publishing an event has the following
-//! costs:
+//! A ring buffer has limits on the number of events and on their total size, and counts against its room's share of
+//! memory. Publishing an event has the following costs:
 //!
 //! - one append to each channel's ring buffer, regardless of the number of listeners;
 //! - one wake-up per idle listener;
@@ -32,7 +32,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use conclave_admission::MIN_CHARGED_BATCHES;
+use conclave_admission::{Held, MIN_CHARGED_BATCHES};
 use conclave_proto::events::EncodedEvent;
 use conclave_types::{DocumentNumber, DocumentPath, EntryKey, JobId, Revision, RoomUid, SessionId, StreamPath};
 use parking_lot::{Mutex, RwLock};
@@ -40,6 +40,7 @@ use tokio::sync::Notify;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::files::FileSubject;
+use crate::memory::MemoryShare;
 
 use pacer::Pacer;
 pub use pacer::Payer;
@@ -48,6 +49,12 @@ pub use pacer::Payer;
 /// limits apply to each event source, such as a document.
 pub const RING_EVENTS: usize = 8_192;
 pub const RING_BYTES: usize = 4 << 20;
+/// Memory that an event takes besides its encoding.
+const EVENT_BYTES: usize = 128;
+/// Size up to which a ring buffer counts against no share of memory, so that small events cost no counting.
+const UNCOUNTED_BYTES: usize = 4 << 10;
+/// Number of listeners up to which each of them checks whether it was the last to read a counted event.
+const FEW_LISTENERS: usize = 16;
 
 /// A category of a room's events that a listener can join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -178,6 +185,7 @@ struct Ring {
     /// Position of the oldest buffered event. Positions only increase.
     first: u64,
     pacer: Pacer,
+    memory: Option<(MemoryShare, Held)>,
 }
 
 impl Ring {
@@ -191,6 +199,19 @@ impl Ring {
         let read = slowest.map_or(0, |position| position.saturating_sub(self.first));
         self.bytes -= self.events.drain(..read as usize).map(|event| event.event.len()).sum::<usize>();
         self.first += read;
+        self.count_memory();
+    }
+
+    fn counted_bytes(&self) -> usize {
+        (self.bytes + self.events.len() * EVENT_BYTES).saturating_sub(UNCOUNTED_BYTES)
+    }
+
+    /// Counts the events against the room's share. Returns false if they exceed it.
+    fn count_memory(&mut self) -> bool {
+        let bytes = self.counted_bytes();
+        let Some((share, held)) = &mut self.memory else { return true };
+        held.set(bytes);
+        bytes == 0 || share.has_room(0)
     }
 
     /// Appends an event to the ring buffer, and evicts the oldest events if the buffer is full. Passes each evicted
@@ -198,7 +219,9 @@ impl Ring {
     fn push(&mut self, event: Arc<PublishedEvent>, left: impl Fn(u64, &PublishedEvent)) {
         self.bytes += event.event.len();
         self.events.push_back(event);
-        while self.events.len() > RING_EVENTS || (self.bytes > RING_BYTES && self.events.len() > 1) {
+        while (!self.count_memory() || self.events.len() > RING_EVENTS || self.bytes > RING_BYTES)
+            && self.events.len() > 1
+        {
             if let Some(oldest) = self.events.pop_front() {
                 left(self.first, &oldest);
                 self.bytes -= oldest.event.len();
@@ -363,6 +386,14 @@ impl ListenerHandle {
         self.state.ring.lock().pacer.payer = Some(payer);
     }
 
+    /// Names the share of memory for the unread events of this listener's channel, unless it has one.
+    pub fn count_events_in(&self, share: impl FnOnce() -> MemoryShare) {
+        self.state.ring.lock().memory.get_or_insert_with(|| {
+            let share = share();
+            (share.clone(), share.charge(0))
+        });
+    }
+
     /// True if new events may be available. Takes no lock.
     pub fn is_pending(&self) -> bool {
         self.member.pending.load(Ordering::Acquire)
@@ -429,6 +460,13 @@ impl ListenerHandle {
         position.store(at, Ordering::Relaxed);
         if bytes > 0 {
             ring.pacer.count_delivered_batch(bytes);
+        }
+        if at == ring.end() && ring.memory.is_some() && ring.counted_bytes() > 0 {
+            drop(ring);
+            let members = self.state.members.read();
+            if members.len() <= FEW_LISTENERS {
+                self.state.ring.lock().release_read_events(&members);
+            }
         }
         Taken::Some
     }

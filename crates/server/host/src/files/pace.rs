@@ -1,10 +1,12 @@
 //! Lets the embedded parts of files into a group's log slowly enough that they do not crowd out anything else.
 //!
-//! Parts wait here in order of arrival, and not in the proposer's queue, where every later write would wait too.
+//! Parts wait here, with turns for projects, and not in the proposer's queue, where every later write would wait too.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use conclave_admission::{Budget, Turns};
+use conclave_auth::Claims;
 use conclave_room::{Command, Operation};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -22,14 +24,16 @@ const WINDOW_PARTS: u32 = 4;
 const YIELD_TIME: Duration = Duration::from_millis(250);
 /// Rate of parts while a follower catches up: an eighth of the default rate of snapshots.
 const CATCH_UP_BYTES_PER_SECOND: f64 = (4 << 20) as f64;
-/// Maximum number of waiting parts, each of which is in memory.
+/// Maximum number of a lone participant's waiting parts, each of which is in memory.
 const MAX_WAITING_PARTS: usize = 128;
 /// Time after which a waiting part is refused, so that its client does not take the silence for a failure.
 const LONGEST_WAIT: Duration = Duration::from_secs(2);
 
 pub struct UploadPace {
     window: Semaphore,
-    waiting: Semaphore,
+    waiting: Budget,
+    /// Its one place is for the part that gets the window next.
+    next: Turns,
     /// Set by every other write, which thus needs neither a lock nor the time.
     has_other_write: AtomicBool,
     yields_until: Mutex<Instant>,
@@ -45,6 +49,7 @@ enum Followers {
 pub async fn wait_for_turn<'a>(
     shard: &Shard,
     leading: &'a LeaderState,
+    claims: &Claims,
     operation: &Operation,
 ) -> Result<Option<SemaphorePermit<'a>>, Fault> {
     let bytes = content_bytes(operation);
@@ -53,7 +58,8 @@ pub async fn wait_for_turn<'a>(
     }
     let followers = if shard.group().has_follower_catching_up() { Followers::CatchingUp } else { Followers::InStep };
     let begun = Instant::now();
-    let turn = leading.proposer.inlet.upload_pace.turn(bytes, followers).await;
+    let sender = (claims.project.as_str(), claims.participant.as_str());
+    let turn = leading.proposer.inlet.upload_pace.turn(sender, bytes, followers).await;
     shard.instruments().file_part_wait.record_duration(begun.elapsed());
     turn.map(Some).ok_or_else(|| Fault::overloaded(OVERLOADED_RETRY))
 }
@@ -68,9 +74,8 @@ fn content_bytes(operation: &Operation) -> usize {
 
 fn has_priority(operation: &Operation) -> bool {
     match operation {
-        Operation::CreateUpload(_) | Operation::UploadPart(_) | Operation::FinishUpload(_) | Operation::Advance(_) => {
-            false
-        }
+        Operation::CreateUpload(_) | Operation::UploadPart(_) | Operation::FinishUpload(_) => false,
+        Operation::Advance(_) | Operation::AdvanceInTurns(_) => false,
         other => content_bytes(other) < PACED_BYTES,
     }
 }
@@ -79,7 +84,8 @@ impl Default for UploadPace {
     fn default() -> Self {
         UploadPace {
             window: Semaphore::new(WINDOW_PARTS as usize),
-            waiting: Semaphore::new(MAX_WAITING_PARTS),
+            waiting: Budget::for_one(MAX_WAITING_PARTS),
+            next: Turns::new(1),
             has_other_write: AtomicBool::new(false),
             yields_until: Mutex::new(Instant::now()),
         }
@@ -95,10 +101,19 @@ impl UploadPace {
     }
 
     /// Returns `None` if too many parts are waiting.
-    async fn turn(&self, bytes: usize, followers: Followers) -> Option<SemaphorePermit<'_>> {
-        let _waiting = self.waiting.try_acquire().ok()?;
+    async fn turn(
+        &self,
+        (project, participant): (&str, &str),
+        bytes: usize,
+        followers: Followers,
+    ) -> Option<SemaphorePermit<'_>> {
+        let _waiting = self.waiting.share(project, participant).take(1).ok()?;
         let places = if followers == Followers::CatchingUp || self.must_yield() { WINDOW_PARTS } else { 1 };
-        let turn = timeout(LONGEST_WAIT, self.window.acquire_many(places)).await.ok()?.ok()?;
+        let acquiring = async {
+            let _next = self.next.take(project).await;
+            self.window.acquire_many(places).await
+        };
+        let turn = timeout(LONGEST_WAIT, acquiring).await.ok()?.ok()?;
         if followers == Followers::CatchingUp {
             sleep(Duration::from_secs_f64(bytes as f64 / CATCH_UP_BYTES_PER_SECOND)).await;
         }
@@ -124,10 +139,11 @@ mod tests {
     use super::*;
 
     const PART_BYTES: usize = 256 << 10;
+    const ADA: (&str, &str) = ("shop", "ada");
 
     /// Returns how many of ten parts get a turn if none of them is ever applied.
     async fn parts_in_flight(pace: &UploadPace) -> usize {
-        join_all((0..10).map(|_| pace.turn(PART_BYTES, Followers::InStep))).await.iter().flatten().count()
+        join_all((0..10).map(|_| pace.turn(ADA, PART_BYTES, Followers::InStep))).await.iter().flatten().count()
     }
 
     #[tokio::test(start_paused = true)]
@@ -145,10 +161,23 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn part_of_a_second_project_passes_a_full_line_of_the_first() {
+        let pace = UploadPace::default();
+        let send = async |sender| pace.turn(sender, PART_BYTES, Followers::CatchingUp).await.is_some();
+        let busy = join_all((0..2 * MAX_WAITING_PARTS).map(|_| send(ADA)));
+        let quiet = async {
+            sleep(Duration::from_millis(1)).await;
+            timeout(LONGEST_WAIT / 4, send(("other", "bob"))).await
+        };
+        assert_eq!(tokio::join!(busy, quiet).1, Ok(true));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn concurrent_parts_share_one_rate_while_a_follower_catches_up() {
         let pace = UploadPace::default();
         let begun = Instant::now();
-        let sent = join_all((0..16).map(|_| async { pace.turn(PART_BYTES, Followers::CatchingUp).await.is_some() }));
+        let sent =
+            join_all((0..16).map(|_| async { pace.turn(ADA, PART_BYTES, Followers::CatchingUp).await.is_some() }));
         assert_eq!(sent.await, [true; 16]);
         assert_eq!(begun.elapsed().as_secs(), 1);
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use conclave_cluster::{Cluster, ClusterToken, proof};
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::internal::v1::admin_service_server::AdminService;
-use conclave_raft::Leadership;
+use conclave_raft::{DiskCondition, DiskHealth, Leadership};
 use conclave_storage::Engine;
 use conclave_transport::PeerClocks;
 use conclave_types::{NodeUuid, ReplicaId, ShardId};
@@ -18,6 +18,7 @@ use tonic::{Request, Response, Status};
 
 use super::load::LoadExchange;
 use super::reports::{self, replica_status};
+use crate::maintenance::readiness::disk_problem;
 use crate::queues::counts::ShardQueueMetrics;
 use crate::serving::Serving;
 
@@ -31,6 +32,7 @@ pub struct Admin {
     pub serving: Arc<Serving>,
     pub cluster: Arc<Cluster>,
     pub engine: Arc<dyn Engine>,
+    pub disk_health: Arc<DiskHealth>,
     pub load: Arc<LoadExchange>,
     pub peers: Arc<PeerClocks>,
     /// The reason why the host is not ready, if any.
@@ -91,20 +93,25 @@ impl Admin {
             wire::ShardStatus { leading, ..replica_status(&group) }
         });
         let groups = reports::of_groups(&self.serving, &*self.engine);
-        let not_ready_reason = self.missing.borrow().clone();
+        let disk_condition = self.disk_health.condition();
+        let not_ready_reason = disk_problem(disk_condition).or_else(|| self.missing.borrow().clone());
         wire::GetHostStatusResponse {
             node_uuid: Bytes::copy_from_slice(&self.node.0),
             shards: reports::of_shards(&self.serving, &groups),
             groups,
             groups_per_host: self.groups_per_host.into(),
             engine: Some(engine_status(&*self.engine)),
+            disk: reports::of_disk(&*self.engine),
+            large_projects: self.serving.disk_shares.large_projects(),
             store: self.store,
             metadata,
             rebuilds: self.serving.rebuilds.load(Ordering::Relaxed),
             table_revision,
             ready: not_ready_reason.is_none() && !self.stopping.is_cancelled(),
             not_ready_reason,
+            disk_hangs: disk_condition == DiskCondition::Hung,
             peer_round_trips_ms: self.peer_round_trips_ms(),
+            turned_back_bytes: self.cluster.space_findings().turned_back_bytes,
             effects_held: crate::backup::are_effects_held(&self.serving),
         }
     }

@@ -15,6 +15,7 @@ use conclave_types::{ParticipantName, SessionId};
 use super::room::{AttachError, AttachRequest, Attacher};
 use crate::events::hub::ParticipantUid;
 use crate::faults::Fault;
+use crate::memory::MemoryShare;
 
 pub fn attaching(
     claims: &Claims,
@@ -50,6 +51,7 @@ pub fn attaching(
         attributes: request.attributes,
         lease_ms,
         replace: request.replace,
+        memory: None,
     })
 }
 
@@ -106,10 +108,11 @@ pub fn format_uid_as_hex(uid: ParticipantUid) -> String {
     format!("{:032x}", u128::from_be_bytes(uid.0))
 }
 
-pub fn fault(error: AttachError, name: &ParticipantName) -> Fault {
+pub fn fault(error: AttachError, name: &ParticipantName, memory: &MemoryShare) -> Fault {
     match error {
         AttachError::NameHeld => Fault::participant_name_in_use(name.as_str()),
         AttachError::Limit => Fault::participant_limit_reached(),
+        AttachError::Memory(exceeded) => memory.describe(exceeded, v1::ErrorReason::ParticipantLimit),
         AttachError::UidForeign => Fault::field_invalid("uid", "must be of a participant that this token attached"),
     }
 }

@@ -27,6 +27,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use conclave_admission::{Exceeded, Held};
 use conclave_types::limits::MAX_PARTICIPANTS;
 use conclave_types::{ParticipantName, SessionId, Timestamp};
 
@@ -51,6 +52,7 @@ pub struct Attached {
     /// Time of the last change of role or attributes.
     pub updated: Timestamp,
     pub lease: Arc<Lease>,
+    _memory: Option<Arc<Held>>,
 }
 
 impl Attached {
@@ -92,6 +94,8 @@ pub struct AttachRequest {
     /// True to take `name` away from a participant that is already in the room under that name. Both participants must
     /// have the same `identity`.
     pub replace: bool,
+    /// Counts for as long as the participant keeps these attributes.
+    pub memory: Option<Arc<Held>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -100,6 +104,8 @@ pub enum AttachError {
     NameHeld,
     #[error("the room has as many participants as it takes")]
     Limit,
+    #[error("the share of memory has no room for another participant")]
+    Memory(Exceeded),
     #[error("the uid is another identity's")]
     UidForeign,
 }
@@ -183,7 +189,7 @@ impl RoomPresence {
             }
             Some(_) => {}
             None if own.is_none() && self.by_name.len() >= MAX_PARTICIPANTS => return Err(AttachError::Limit),
-            None => {}
+            None => attaching.memory.iter().try_for_each(|held| held.share().check(0)).map_err(AttachError::Memory)?,
         }
         let by = attaching.attacher.session();
         for leaving in own.into_iter().chain([attaching.name.clone()]) {
@@ -353,6 +359,7 @@ impl RoomPresence {
             role: attaching.role,
             attributes: attaching.attributes,
             updated: if same { present.updated } else { now },
+            _memory: attaching.memory,
             ..present.clone()
         });
         if !same {
@@ -375,6 +382,7 @@ impl RoomPresence {
             created: now,
             updated: now,
             lease: Arc::new(Lease::new(attaching.lease_ms, now)),
+            _memory: attaching.memory,
         });
         self.record_pending_change(&attached.name, session);
         self.by_uid.insert(uid, attached.name.clone());

@@ -32,6 +32,10 @@ fn claims(participant: &str) -> Claims {
     }
 }
 
+fn memory() -> MemoryShare {
+    crate::memory::HostMemory::new(1 << 30).connections.share("shop", "ada")
+}
+
 fn lab() -> RoomName {
     "lab".parse().expect("a room")
 }
@@ -44,7 +48,7 @@ fn presence() -> (Arc<ManualClock>, Presence) {
 fn attach(presence: &Presence, name: &str, session: Option<SessionId>) -> v1::Participant {
     let identity = name.split('#').next().expect("a name");
     let request = v1::AttachParticipantRequest { participant: name.into(), ..Default::default() };
-    let response = presence.attach(&claims(identity), ROOM, &lab(), session, request).expect("attached");
+    let response = presence.attach(&claims(identity), ROOM, &lab(), session, request, &memory()).expect("attached");
     response.participant.expect("a participant")
 }
 
@@ -219,7 +223,7 @@ fn a_page_of_large_participants_stays_below_4_mib() {
         let participant = format!("ada#{number}");
         let request =
             v1::AttachParticipantRequest { participant, attributes: attributes.clone(), ..Default::default() };
-        presence.attach(&claims("ada"), ROOM, &lab(), None, request).expect("attached");
+        presence.attach(&claims("ada"), ROOM, &lab(), None, request, &memory()).expect("attached");
     }
     let mut listed = 0;
     let mut pages = 0;

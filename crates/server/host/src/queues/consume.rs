@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use conclave_admission::Held;
 use conclave_proto::events::{EncodedEvent, EventBatch};
 use conclave_proto::v1;
 use conclave_proto::v1::ErrorReason;
@@ -33,9 +34,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::events::feed::element::Element;
+use crate::events::feed::element::{ELEMENT_BYTES, Element, ElementBody};
 use crate::events::feed::place::SubscriptionContext;
 use crate::faults::{self, Fault};
+use crate::memory::MemoryShare;
 use crate::queues::availability::{Availability, ConsumerAskingForItems};
 use crate::queues::consumers::{ConsumerId, ConsumerStreamRegistration};
 use crate::queues::receive::{freed, propose_lease, wake_next_waiter_on_drop_if_items_remain};
@@ -84,7 +86,7 @@ pub fn default_consumer_name(participant: &ParticipantName, stream: &str) -> Str
 
 /// One consumer's delivery stream. Dropping it stops consuming; deliveries that the consumer holds stay leased.
 pub struct Deliveries {
-    elements: mpsc::Receiver<Result<Element, Fault>>,
+    elements: mpsc::Receiver<(Result<Element, Fault>, Held)>,
     window: Arc<Window>,
     task: AbortHandle,
     id: ConsumerId,
@@ -119,8 +121,8 @@ impl Deliveries {
         };
         let registration = leading.consumers.begin(id.clone(), &stream);
         let superseded = registration.superseded.clone();
-        let consuming =
-            Consumer { at, asked, id: id.clone(), registration, window: window.clone(), out: Out { sender, wake } };
+        let out = Out { sender, wake, memory: at.read_ahead() };
+        let consuming = Consumer { at, asked, id: id.clone(), registration, window: window.clone(), out };
         let task = tokio::spawn(async move { consuming.run().await }).abort_handle();
         Deliveries { elements, window, task, id, stream, superseded, shard, leading }
     }
@@ -144,7 +146,7 @@ impl Deliveries {
         if self.superseded.is_cancelled() {
             return Err(superseded(&self.id.name));
         }
-        self.elements.try_recv().ok().transpose()
+        self.elements.try_recv().ok().map(|(element, _)| element).transpose()
     }
 
     /// Lets the consumer hold `by` more unacknowledged deliveries, up to [`MAX_WINDOW`].
@@ -184,14 +186,19 @@ struct Consumer {
 }
 
 struct Out {
-    sender: mpsc::Sender<Result<Element, Fault>>,
+    sender: mpsc::Sender<(Result<Element, Fault>, Held)>,
     wake: Arc<Notify>,
+    memory: MemoryShare,
 }
 
 impl Out {
     /// Sends an element to the stream. Returns false if the stream was dropped.
     async fn send(&self, element: Result<Element, Fault>) -> bool {
-        let sent = self.sender.send(element).await.is_ok();
+        let bytes = match &element {
+            Ok(Element { body: ElementBody::Events(batch), .. }) => batch.len(),
+            _ => 0,
+        };
+        let sent = self.sender.send((element, self.memory.charge(bytes))).await.is_ok();
         self.wake.notify_one();
         sent
     }
@@ -233,9 +240,17 @@ impl Consumer {
         loop {
             let taker = self.taker();
             match taker.availability(shard)?.with_announced_items(place.take_announced_items()) {
+                Availability::Some { .. } if !self.out.memory.has_room(ELEMENT_BYTES) => {
+                    // Leave the wait list, so that other consumers get the items meanwhile.
+                    drop(place);
+                    self.out.memory.wait_for_room(ELEMENT_BYTES).await;
+                    place = join();
+                }
                 Availability::Some { ready } => {
+                    let expected = self.out.memory.charge(ELEMENT_BYTES);
                     let share = share(ready, leading.waiters.waiting(self.at.room, &self.asked.queue));
                     let (deliveries, revision) = self.lease(share, taker.window, false).await?;
+                    drop(expected);
                     let is_empty = deliveries.is_empty();
                     let isolation_ms = deliveries.iter().map(|delivered| delivered.isolation_ms).max();
                     wake_next_waiter_on_drop_if_items_remain(shard, &taker, &mut place)?;
@@ -362,6 +377,7 @@ impl Consumer {
         let participant = &self.at.claims.participant;
         let mut after = 0;
         loop {
+            self.out.memory.wait_for_room(0).await;
             let (shard_id, room) = (shard.id(), self.at.room);
             let held =
                 read::held(&shard.snapshot_tables(), shard_id, room, queue, participant, consumer, after, HELD_PAGE);

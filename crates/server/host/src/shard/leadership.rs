@@ -7,14 +7,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use conclave_admission::Budget;
 use conclave_raft::{Holding, LeaderTerm};
-use conclave_room::{Advance, ChangeKind, Command, Effect, Operation, Origin, Outcome};
+use conclave_room::{ChangeKind, Effect};
 use conclave_telemetry::instruments::HostInstruments;
-use conclave_types::Timestamp;
-use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::debug;
 
 use crate::calls::Calls;
 use crate::documents::awareness::Awareness;
@@ -26,18 +24,13 @@ use crate::presence::Presence;
 use crate::queues::consumers::Consumers;
 use crate::queues::counts::ReceiverCounts;
 use crate::queues::waiters::Waiters;
-use crate::shard::proposer::{GroupInlet, ProposalFailure, Proposer, ProposingShard};
+use crate::shard::proposer::{GroupInlet, Proposer, ProposingShard};
 use crate::shard::streams::Streams;
 use crate::shard::time::ShardTime;
 use crate::state::turns::Turns;
 
-/// Maximum number of expired deadlines, such as ended leases, that one `Advance` command handles. The limit keeps many
-/// simultaneous expiries from blocking the shard.
-pub(super) const ADVANCE_LIMIT: u32 = 512;
-
-/// Maximum number of open server streams per shard. Each stream costs connection buffers and an entry in the list of
-/// event listeners. The limit on concurrent calls does not cover streams, because it counts a streaming call only until
-/// the stream is open.
+/// Maximum number of server streams that a lone participant can open on a shard. Each stream costs connection buffers
+/// and an entry in the list of event listeners.
 pub const MAX_STREAMS: usize = 8_192;
 
 /// An unbroken period in which this host's replica of a group takes commands.
@@ -66,8 +59,8 @@ pub struct LeaderState {
     pub documents: Documents,
     pub turns: Turns,
     pub exports: crate::archive::Exports,
-    /// Limits the number of open server-streaming calls on the shard to [`MAX_STREAMS`].
-    pub server_streams: Arc<Semaphore>,
+    /// The places for open server-streaming calls on the shard.
+    pub server_streams: Budget,
     /// Cancelled when this leader state becomes invalid: the tenure or the holding has ended.
     pub ended: CancellationToken,
 }
@@ -76,15 +69,13 @@ pub struct LeaderState {
 pub struct LeaderDependencies {
     pub time: ShardTime,
     pub holding: Holding,
-    /// The time at which the leader must next fire the shard's timers, for example to end a lease.
-    pub next_advance: watch::Receiver<Option<Timestamp>>,
     pub instruments: Arc<HostInstruments>,
 }
 
 impl LeaderState {
     /// Creates the leader state. Its tasks are spawned on `tasks` and stop when `ended` is cancelled.
     pub fn begin(tenure: &Tenure, dependencies: LeaderDependencies, tasks: &TaskTracker) -> Arc<LeaderState> {
-        let LeaderDependencies { holding, time, next_advance, instruments } = dependencies;
+        let LeaderDependencies { holding, time, instruments } = dependencies;
         let (waiters, time, ended) = (Arc::new(Waiters::default()), Arc::new(time), tenure.ended.child_token());
         let shard = ProposingShard { holding, time: time.clone(), waiters: waiters.clone(), ended: ended.clone() };
         let calls = Arc::new(Calls::new(instruments, tasks.clone(), ended.clone()));
@@ -105,10 +96,9 @@ impl LeaderState {
             documents: Documents::default(),
             turns: Turns::default(),
             exports: Default::default(),
-            server_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            server_streams: Budget::for_one(MAX_STREAMS),
             ended,
         });
-        tasks.spawn(run_deadline_timer(leading.clone(), next_advance));
         let own = leading.clone();
         tasks.spawn(async move { own.ended.run_until_cancelled(own.presence.run(&own.hub)).await });
         let own = leading.clone();
@@ -165,38 +155,4 @@ impl LeaderState {
         }
         changes::publish(&self.hub, changed);
     }
-}
-
-/// Proposes an `Advance` command, which handles expired deadlines, whenever the time in `next_advance` is reached.
-/// On a shard without deadlines, this task never wakes and writes nothing.
-async fn run_deadline_timer(leading: Arc<LeaderState>, mut next_advance: watch::Receiver<Option<Timestamp>>) {
-    loop {
-        let due = *next_advance.borrow_and_update();
-        let reached = async {
-            match due {
-                Some(due) => leading.time.sleep_until(due).await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            () = leading.ended.cancelled() => return,
-            changed = next_advance.changed() => if changed.is_err() { return },
-            // The shard's clock may run slower than this timer, so the timer can fire before the deadline. In that
-            // case, propose nothing and wait again.
-            () = reached => if due.is_some_and(|due| due <= leading.time.stamp())
-                && let Err(reason) = fire_due_timers(&leading.proposer).await
-            {
-                debug!(%reason, "cannot propose Advance; the next leader will handle expired deadlines");
-                return;
-            }
-        }
-    }
-}
-
-/// Proposes `Advance` commands, one at a time, until no timer is due. Timers that one command leaves over must not wait
-/// for the next planned time, or records could expire faster than they are deleted.
-async fn fire_due_timers(proposer: &Proposer) -> Result<(), ProposalFailure> {
-    let advance = || Command { origin: Origin::Host, operation: Operation::Advance(Advance { limit: ADVANCE_LIMIT }) };
-    while proposer.propose_when_queue_has_space(advance()).await? == (Outcome::Advanced { more: true }) {}
-    Ok(())
 }

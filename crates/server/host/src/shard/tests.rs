@@ -1,5 +1,7 @@
 //! Tests a single-replica shard on a real Raft group over the memory engine.
 
+mod replicas;
+
 use std::time::Duration;
 
 use conclave_raft::{
@@ -13,7 +15,7 @@ use conclave_types::limits::{ACK_RETENTION_MS, DEFAULT_DEDUPLICATION_WINDOW_MS, 
 use conclave_types::{ReplicaId, Timestamp};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::leadership::ADVANCE_LIMIT;
+use super::timers::ADVANCE_LIMIT;
 use super::*;
 use crate::group::HostedGroup;
 use crate::workers::Blocking;
@@ -54,14 +56,10 @@ fn spawn_log_writer_and_syncer(mut writer: LogWriter, mut syncer: LogSyncer) {
     tokio::spawn(async move { while let Step::Done = syncer.step().await {} });
 }
 
-async fn start_single_replica_leader() -> Arc<Shard> {
-    let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
-    let options = RaftOptions { transfer_timeout: Duration::from_millis(300), ..RaftOptions::for_tests() };
-    let (raft, writer, syncer) = RaftNode::new(options, engine.clone(), Arc::new(NoPeers));
-    spawn_log_writer_and_syncer(writer, syncer);
-    let held = HeldShards::default();
-    let (leadership_changed, mut changes) = watch::channel(());
-    let parts = ShardParts {
+fn shard_parts(engine: Arc<dyn Engine>, held: &HeldShards, leadership_changed: watch::Sender<()>) -> Arc<ShardParts> {
+    Arc::new(ShardParts {
+        memory: Arc::new(HostMemory::new(1 << 30)),
+        disk_shares: Arc::new(DiskShares::new(String::new(), engine.clone(), watch::channel(None).1)),
         engine,
         workers: Arc::new(Workers::new(Blocking::Inline)),
         leader_tasks: Vec::new(),
@@ -71,11 +69,21 @@ async fn start_single_replica_leader() -> Arc<Shard> {
         instruments: Arc::default(),
         clock: Arc::new(Running(Instant::now())),
         voters: Arc::new(|_| Box::new(Alone)),
-        held: Arc::downgrade(&held),
+        held: Arc::downgrade(held),
         leadership_changed,
-    };
+    })
+}
+
+async fn start_single_replica_leader() -> Arc<Shard> {
+    let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
+    let options = RaftOptions { transfer_timeout: Duration::from_millis(300), ..RaftOptions::for_tests() };
+    let (raft, writer, syncer) = RaftNode::new(options, engine.clone(), Arc::new(NoPeers));
+    spawn_log_writer_and_syncer(writer, syncer);
+    let held = HeldShards::default();
+    let (leadership_changed, mut changes) = watch::channel(());
+    let parts = shard_parts(engine, &held, leadership_changed);
     let (id, replica) = (ShardId(0), ReplicaId(1));
-    let group = HostedGroup::open(&raft, id.single_group(), replica, Arc::new(parts)).await.expect("opened");
+    let group = HostedGroup::open(&raft, id.single_group(), replica, parts).await.expect("opened");
     let address = PeerAddress { node: None, address: "127.0.0.1:1".into() };
     group.raft.initialize(BTreeMap::from([(replica, address)])).await.expect("initialized");
     timeout(PATIENCE, changes.wait_for(|()| group.is_led_here())).await.unwrap().unwrap();
@@ -118,10 +126,15 @@ async fn propose(shard: &Shard, operation: Operation) -> Outcome {
 /// Starts a shard with one room.
 async fn start_with_room() -> (Arc<Shard>, RoomUid) {
     let shard = start_single_replica_leader().await;
+    let room = create_room(&shard).await;
+    (shard, room)
+}
+
+async fn create_room(shard: &Shard) -> RoomUid {
     let (project, room) = ("acme".parse().unwrap(), "lab".parse().unwrap());
     let create = CreateRoom { slot: Slot(7), project, room, metadata: BTreeMap::new(), annotations: BTreeMap::new() };
-    let Outcome::RoomCreated { room, .. } = propose(&shard, Operation::CreateRoom(create)).await else { panic!() };
-    (shard, room)
+    let Outcome::RoomCreated { room, .. } = propose(shard, Operation::CreateRoom(create)).await else { panic!() };
+    room
 }
 
 /// Sends one item for each element of `options`.
@@ -202,4 +215,25 @@ async fn new_timer_fires_on_time_although_the_leader_waits_for_a_later_one() {
     sleep(Duration::from_millis(520)).await;
     assert_eq!(shard.room_revision(room).unwrap(), revision.next(), "the item has expired");
     assert_eq!(*shard.signals.next_advance.borrow(), planned);
+}
+
+#[tokio::test(start_paused = true)]
+async fn timer_behind_a_burst_of_another_room_fires_before_the_burst_ends() {
+    let (shard, busy) = start_with_room().await;
+    let (project, room) = ("other".parse().unwrap(), "lab".parse().unwrap());
+    let create = CreateRoom { slot: Slot(9), project, room, metadata: BTreeMap::new(), annotations: BTreeMap::new() };
+    let Outcome::RoomCreated { room: quiet, .. } = propose(&shard, create.into()).await else { panic!() };
+    let due = shard.leading().unwrap().time.stamp().plus_ms(60_000);
+    let delayed = ItemOptions { not_before: conclave_room::EarliestDelivery::At(due), ..ItemOptions::default() };
+    for _ in 0..24 {
+        send(&shard, busy, vec![delayed.clone(); MAX_BATCH_ITEMS]).await;
+    }
+    send(&shard, quiet, vec![delayed]).await;
+    let leading = shard.leading().unwrap();
+    let mut waiter = leading.waiters.join(quiet, &"jobs".parse().unwrap());
+    waiter.woken().await;
+    let delayed = || conclave_room::read::backlog(&shard.tables(), shard.id()).unwrap().delayed;
+    assert!(delayed() > 0, "the quiet room came last");
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(delayed(), 0);
 }

@@ -113,6 +113,7 @@ struct HostState {
     engine: Arc<MemoryEngine>,
     clock: Arc<TestClock>,
     version_interval: Option<Duration>,
+    memory_bytes: usize,
     /// The host's TCP listener. It is bound before any host starts, because each host must know the addresses of all
     /// hosts.
     listener: Option<std::net::TcpListener>,
@@ -151,6 +152,15 @@ impl Cluster {
         cluster
     }
 
+    /// Starts one host with this budget of memory.
+    pub async fn with_memory(bytes: usize) -> Cluster {
+        let mut cluster = Cluster::configure_without_starting(ClusterConfig { shards: 1, ..ONE_HOST });
+        cluster.seeds[0].memory_bytes = bytes;
+        cluster.start_host(0).await;
+        cluster.active(0).await;
+        cluster
+    }
+
     /// Configures a cluster's hosts without starting them.
     pub fn configure_without_starting(founding: ClusterConfig) -> Cluster {
         let bind = |_| {
@@ -177,6 +187,7 @@ impl Cluster {
                 engine: Arc::new(MemoryEngine::new()),
                 clock,
                 version_interval: founding.version_interval,
+                memory_bytes: 1 << 30,
                 listener: Some(listener),
             }
         };
@@ -414,6 +425,7 @@ impl HostState {
             token: cluster_token(),
             version_interval: self.version_interval,
             max_shard_file_bytes: conclave_types::file::DEFAULT_MAX_SHARD_FILE_BYTES,
+            memory_bytes: self.memory_bytes,
             instruments: Arc::default(),
         };
         let (engine, clock) = (self.engine.clone(), self.clock.clone());

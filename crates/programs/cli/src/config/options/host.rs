@@ -89,6 +89,19 @@ pub static HOST_KEEP_LOG_ENTRIES: Spec = Spec {
     since: "0.1.0",
 };
 
+pub static HOST_MEMORY_MIB: Spec = Spec {
+    section: Section::Host,
+    name: "memory_mib",
+    flag: "memory-mib",
+    value_name: "MIB",
+    kind: Kind::Integer,
+    meaning: "Memory for requests, waiting output and caches, including RocksDB's, in MiB: 64 to 1048576. Without it, \
+              half of the container's limit, or of the machine's memory up to 4 GiB.",
+    default: None,
+    example: "1024",
+    since: "0.5.0",
+};
+
 pub static HOST_INSECURE: Spec = Spec {
     section: Section::Host,
     name: "insecure",

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use conclave_backup::Manifest;
 use conclave_backup::losses::Loss;
-use conclave_backup::restore::{Restore, Scratch, Stage};
+use conclave_backup::restore::{ACCEPT_PARTIAL, Restore, Scratch, Stage};
 use conclave_cluster::{ClusterToken, DataFolder, MetaClient, Origin};
 use conclave_host::recovery::Recovery;
 use conclave_storage::Engine;
@@ -33,6 +33,9 @@ pub async fn cluster(arguments: &RestoreArgs) -> Result<()> {
     }
     let repository = open(&arguments.source.common)?;
     let backup = unless_stopped(&stop, repository.find(&arguments.source.backup)).await?;
+    if !arguments.accept_losses {
+        backup.check_whole(ACCEPT_PARTIAL)?;
+    }
     config.cluster.token = token_of(&backup, config.token_forms())?;
     let (id, address) = (backup.id(), config.own_address().to_string());
     let object_store = arguments.files.object_store.as_ref().or(config.object_store.as_ref());
@@ -54,8 +57,11 @@ pub async fn cluster(arguments: &RestoreArgs) -> Result<()> {
          newest backup.\n\
          Webhooks, mail and services wait for `conclave backup allow-effects`."
     );
-    let json = json!({ "backup": id, "cluster": cluster.to_string(), "host": address, "lost": losses });
-    report(output, &[lines_of(&losses), vec![text]].concat().join("\n"), &json)
+    let (unreachable, notice) = (restore.backup.unreachable(), restore.backup.partial_notice());
+    let json = json!({
+        "backup": id, "cluster": cluster.to_string(), "host": address, "lost": losses, "unreachable": unreachable
+    });
+    report(output, &[lines_of(&losses), Vec::from_iter(notice), vec![text]].concat().join("\n"), &json)
 }
 
 /// True if this host must restore. Any other host of a new cluster returns once that cluster runs.
@@ -104,7 +110,7 @@ pub async fn fill(scratch: &mut Scratch, restore: &Restore, config: &HostConfig,
         Stage::Publishing => return restore.losses(scratch).await,
     };
     let engine: Arc<dyn Engine> = match scratch.stage() {
-        Stage::New => Arc::new(store::open(&folder)?),
+        Stage::New => Arc::new(store::open(&folder, crate::roles::host::MAX_STORE_CACHE_BYTES)?),
         // A host would replace a damaged store with an empty one, of which the journal knows nothing.
         _ => crate::verbs::recover::open_store(&folder).context("empty --data to start anew")?,
     };

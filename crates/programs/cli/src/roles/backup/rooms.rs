@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use conclave_archives::restore as archives;
 use conclave_backup::losses::Loss;
 use conclave_backup::progress::note;
-use conclave_backup::restore::{Restore, Scratch, find_room};
+use conclave_backup::restore::{ACCEPT_PARTIAL, Restore, Scratch, find_room};
 use conclave_backup::{Manifest, Repository, SavedRoom};
 use conclave_cluster::{ClusterToken, DataFolder, MetaClient};
 use conclave_edge::Edge;
@@ -44,6 +44,9 @@ impl Ends {
         let objects = open_objects(flags.files.object_store.as_ref())?;
         let repository = open(&flags.source.common)?;
         let backup = repository.find(&flags.source.backup).await?;
+        if !flags.accept_losses {
+            backup.check_whole(ACCEPT_PARTIAL)?;
+        }
         let target = Box::pin(Connection::open(&flags.operator, objects.clone())).await?;
         let tokens = match &flags.backup_token_file {
             Some(path) => read_token_file(path)?.forms(),
@@ -95,7 +98,8 @@ pub fn copy_room(copy: RoomCopy) -> LocalBoxFuture<'static, Result<Vec<String>>>
                 !is_lost(&room, losses),
                 "the backup has lost this room: use another backup, or `conclave backup restore-file` for its files"
             );
-            Ok([lines_of(losses), Box::pin(copy_one(source, &restore.backup, &room, to)).await?].concat())
+            let copied = Box::pin(copy_one(source, &restore.backup, &room, to)).await?;
+            Ok([Vec::from_iter(restore.backup.partial_notice()), lines_of(losses), copied].concat())
         };
         serve(&restore, token, &stop, work).await
     })
@@ -117,7 +121,8 @@ pub async fn serve<T>(
         let HostConfig { cluster, log_bounds, zone, data, .. } = config;
         let folder = DataFolder::open_existing_node_folder(data, &cluster.token)?;
         let connections = host::Connections::new(listener, None, &address)?;
-        let running = host::start(&cluster, log_bounds, zone, Vec::new(), address.clone(), folder, connections).await?;
+        let bounds = host::Bounds { log: log_bounds, memory_bytes: host::Bounds::default_memory_bytes(1) };
+        let running = host::start(&cluster, bounds, zone, Vec::new(), address.clone(), folder, connections).await?;
         let copy = async {
             let source = Connection::to(vec![address], MetaClient::new(cluster.token), restore.objects.clone()).await?;
             work(&source.edge, &losses).await

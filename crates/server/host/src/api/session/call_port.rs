@@ -19,6 +19,7 @@ use tonic::Status;
 use crate::api::context::Context;
 use crate::calls::RoomCalls;
 use crate::faults::Fault;
+use crate::memory::CallMemory;
 use crate::scope::{self, Resource};
 
 /// A payload that waits in a mailbox keeps its whole receive buffer in memory. It is therefore copied if it has less
@@ -39,7 +40,8 @@ pub struct CallPort {
 
 impl CallPort {
     pub fn new(ctx: &Context, session: SessionId) -> Self {
-        let mailbox = ctx.leading.calls.new_mailbox(session);
+        let memory = CallMemory::new(ctx.shard.memory().read_ahead.of(&ctx.claims));
+        let mailbox = ctx.leading.calls.new_mailbox(session, memory);
         CallPort { session, mailbox, room: None, caller: None, is_available: false }
     }
 

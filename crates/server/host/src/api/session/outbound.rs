@@ -6,18 +6,23 @@
 
 use std::sync::Arc;
 
+use conclave_admission::Held;
 use conclave_proto::v1;
 use futures::stream::{self, Stream, StreamExt};
+use prost::Message;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use crate::faults::Fault;
+use crate::memory::MemoryShare;
 
 /// Number of places in the queue of outgoing frames that are reserved for replies.
 const REPLIES: usize = 1_024;
 /// Maximum number of queued event frames. Each holds up to 64 KiB, or a single event.
 pub const EVENT_FRAMES: usize = 16;
+/// Size from which a queued frame counts against the share of memory. The reply to a write is usually smaller.
+const COUNTED_BYTES: usize = 256;
 
 /// Permit to queue one event frame.
 pub type EventPermit = OwnedSemaphorePermit;
@@ -25,6 +30,7 @@ pub type EventPermit = OwnedSemaphorePermit;
 struct Waiting {
     frame: v1::ServerFrame,
     place: Option<EventPermit>,
+    memory: Option<Held>,
 }
 
 /// Sender for a session's outgoing frames.
@@ -32,6 +38,8 @@ pub struct Outbound {
     frames: mpsc::Sender<Waiting>,
     places: Arc<Semaphore>,
     last: oneshot::Sender<Option<Status>>,
+    /// While this has no room, the session fetches no events and starts no reads.
+    pub memory: MemoryShare,
 }
 
 /// Reason why a frame could not be queued.
@@ -46,7 +54,7 @@ pub enum SendFailure {
 pub struct Unqueued(Waiting);
 
 /// Creates the sender and the response stream of a session.
-pub fn outbound() -> (Outbound, impl Stream<Item = Result<v1::ServerFrame, Status>> + Send) {
+pub fn outbound(memory: MemoryShare) -> (Outbound, impl Stream<Item = Result<v1::ServerFrame, Status>> + Send) {
     let (frames, waiting) = mpsc::channel(REPLIES + EVENT_FRAMES);
     let (last, last_word) = oneshot::channel();
     let end = stream::once(last_word).filter_map(|last: Result<Option<Status>, _>| async {
@@ -57,27 +65,29 @@ pub fn outbound() -> (Outbound, impl Stream<Item = Result<v1::ServerFrame, Statu
             Err(_) => Some(Err(Fault::no_leader().into())),
         }
     });
-    let taken = ReceiverStream::new(waiting).map(|Waiting { frame, place }| {
-        drop(place);
+    let taken = ReceiverStream::new(waiting).map(|Waiting { frame, place, memory }| {
+        drop((place, memory));
         Ok(frame)
     });
     let places = Arc::new(Semaphore::new(EVENT_FRAMES));
-    (Outbound { frames, places, last }, taken.chain(end))
+    (Outbound { frames, places, last, memory }, taken.chain(end))
 }
 
 impl Outbound {
     /// Queues a reply unless the queue is full.
     pub fn try_send(&self, frame: v1::ServerFrame) -> Result<(), SendFailure> {
-        self.try_queue(Waiting { frame, place: None })
+        self.try_queue(frame, None)
     }
 
     /// Queues a frame of events, unless the queue is full.
     pub fn try_send_events(&self, frame: v1::ServerFrame, place: EventPermit) -> Result<(), SendFailure> {
-        self.try_queue(Waiting { frame, place: Some(place) })
+        self.try_queue(frame, Some(place))
     }
 
-    fn try_queue(&self, waiting: Waiting) -> Result<(), SendFailure> {
-        self.frames.try_send(waiting).map_err(|refused| match refused {
+    fn try_queue(&self, frame: v1::ServerFrame, place: Option<EventPermit>) -> Result<(), SendFailure> {
+        let bytes = frame.encoded_len();
+        let memory = (bytes >= COUNTED_BYTES).then(|| self.memory.charge(bytes));
+        self.frames.try_send(Waiting { frame, place, memory }).map_err(|refused| match refused {
             mpsc::error::TrySendError::Full(waiting) => SendFailure::Full(Box::new(Unqueued(waiting))),
             mpsc::error::TrySendError::Closed(_) => SendFailure::Gone,
         })
@@ -90,12 +100,13 @@ impl Outbound {
 
     /// Acquires a permit for an event frame, if one is free.
     pub fn try_acquire_event_permit(&self) -> Option<EventPermit> {
-        self.places.clone().try_acquire_owned().ok()
+        self.places.clone().try_acquire_owned().ok().filter(|_| self.memory.has_room(0))
     }
 
     /// Waits until the outgoing queue has space for a frame of events, and returns a permit for that space.
     /// Cancel-safe.
     pub async fn place(&self) -> Option<EventPermit> {
+        self.memory.wait_for_room(0).await;
         self.places.clone().acquire_owned().await.ok()
     }
 
@@ -119,6 +130,10 @@ mod tests {
     use tonic::Code;
 
     use super::*;
+
+    fn outbound() -> (Outbound, impl Stream<Item = Result<v1::ServerFrame, Status>>) {
+        super::outbound(crate::memory::HostMemory::new(1 << 30).output.share("shop", "ada"))
+    }
 
     fn all(stream: impl Stream<Item = Result<v1::ServerFrame, Status>>) -> Vec<Result<u64, Code>> {
         let all = stream.map(|next| next.map(|frame| frame.reply_to).map_err(|status| status.code())).collect();

@@ -5,6 +5,7 @@ use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Poll, ready};
 
+use conclave_admission::Held;
 use conclave_proto::v1;
 use conclave_proto::v1::server_frame::Body;
 use conclave_room::{Outcome, Refusal};
@@ -24,7 +25,7 @@ pub type ReadFuture = Pin<Box<dyn Future<Output = Result<Body, Fault>> + Send>>;
 
 enum PendingReply {
     /// Write frames whose commands were proposed as one batch.
-    Proposed { outcomes: Outcomes, frames: Vec<(Sequence, Reply<Body>)> },
+    Proposed { outcomes: Outcomes, frames: Vec<(Sequence, Reply<Body>)>, _memory: Held },
     /// A read. It starts after all earlier frames are answered, so it sees the session's own writes.
     Read { sequence: Sequence, read: ReadFuture },
     /// Consecutive Subscribe frames. Their subscriptions open concurrently once all earlier frames are answered.
@@ -60,9 +61,9 @@ impl PendingReplies {
         self.owed.is_empty()
     }
 
-    pub fn proposed(&mut self, outcomes: Outcomes, frames: Vec<(Sequence, Reply<Body>)>) {
+    pub fn proposed(&mut self, outcomes: Outcomes, frames: Vec<(Sequence, Reply<Body>)>, memory: Held) {
         self.frames += frames.len();
-        self.owed.push_back(PendingReply::Proposed { outcomes, frames });
+        self.owed.push_back(PendingReply::Proposed { outcomes, frames, _memory: memory });
     }
 
     pub fn read(&mut self, sequence: Sequence, read: ReadFuture) {
@@ -90,7 +91,7 @@ impl PendingReplies {
             let Some(first) = self.owed.front_mut() else { return Poll::Pending };
             let mut more = false;
             let answers: Answers = match first {
-                PendingReply::Proposed { outcomes, frames } => {
+                PendingReply::Proposed { outcomes, frames, .. } => {
                     match ready!(Pin::new(outcomes).poll(cx)).unwrap_or(Err(ProposalFailure::NotLeader)) {
                         Ok(outcomes) => std::mem::take(frames)
                             .into_iter()

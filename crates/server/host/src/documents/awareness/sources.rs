@@ -1,21 +1,17 @@
 //! Stores, for each document, the latest Yjs awareness state of each source. A source is a sender, such as one editor
 //! window. This module does no I/O: the caller passes in the time and publishes the results.
 //!
-//! Three things are limited: the number of sources per document, the total number of sources, and their total bytes. At
-//! a limit, the least recently updated source is evicted. To the document's subscribers, that source's awareness
-//! appears to have expired. An evicted source is added again when it next sends awareness.
+//! The number of sources per document is limited. At the limit, the least recently updated source is evicted. To the
+//! document's subscribers, that source's awareness appears to have expired. An evicted source is added again when it
+//! next sends awareness.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use conclave_types::limits::{AWARENESS_EXPIRY_MS, MAX_AWARENESS_BYTES};
+use conclave_types::limits::AWARENESS_EXPIRY_MS;
 use conclave_types::{DocumentNumber, RoomUid, SessionId, Timestamp};
 
 /// Maximum number of awareness senders per document. The value equals the maximum number of participants in a room.
 pub const MAX_SOURCES_PER_DOCUMENT: usize = 1_000;
-/// Maximum number of awareness senders (sources) across all documents of a shard.
-pub const MAX_SOURCES: usize = 10_000;
-/// Maximum total bytes of stored awareness: 1,000 payloads of maximum size.
-pub const MAX_SHOWN_BYTES: usize = 1_000 * MAX_AWARENESS_BYTES;
 
 pub type Document = (RoomUid, DocumentNumber);
 
@@ -29,7 +25,6 @@ pub struct Source {
 #[derive(Debug)]
 struct Shown<T> {
     value: T,
-    bytes: usize,
     session: Option<SessionId>,
     expires: Timestamp,
     /// Time at which this Yjs awareness state is next checked for expiry. The check is scheduled under this time in
@@ -46,53 +41,40 @@ pub struct Sources<T> {
     /// Time at which each sender's awareness state is next checked for expiry. Renewing the state does not postpone the
     /// check. Instead, a check that finds a renewed state schedules another check.
     expiry_checks: BTreeSet<(Timestamp, Source)>,
-    /// Total bytes of all stored payloads.
-    bytes: usize,
 }
 
 impl<T> Default for Sources<T> {
     fn default() -> Self {
-        Sources { documents: HashMap::new(), sessions: HashMap::new(), expiry_checks: BTreeSet::new(), bytes: 0 }
+        Sources { documents: HashMap::new(), sessions: HashMap::new(), expiry_checks: BTreeSet::new() }
     }
 }
 
 impl<T> Sources<T> {
-    /// Stores the latest awareness state of a sender (`source`). The state's size is `bytes`. Returns the senders that
-    /// were evicted to make space.
+    /// Stores the latest awareness state of a sender (`source`). Returns the sender that was evicted, if any.
     pub fn show(
         &mut self,
         now: Timestamp,
         source: Source,
         session: Option<SessionId>,
-        bytes: usize,
         value: T,
-    ) -> Vec<(Source, T)> {
+    ) -> Option<(Source, T)> {
         let expires = now.plus_ms(AWARENESS_EXPIRY_MS);
-        let mut gone = Vec::new();
+        let mut gone = None;
         let of_document = self.documents.entry(source.document).or_default();
         if let Some(shown) = of_document.get_mut(&source.number) {
-            self.bytes = self.bytes - shown.bytes + bytes;
-            (shown.value, shown.bytes, shown.expires) = (value, bytes, expires);
+            (shown.value, shown.expires) = (value, expires);
         } else {
             if of_document.len() >= MAX_SOURCES_PER_DOCUMENT {
                 let oldest = of_document.iter().min_by_key(|(_, shown)| shown.expires);
                 let oldest = oldest.map(|(number, _)| Source { document: source.document, number: *number });
-                gone.extend(oldest.and_then(|oldest| self.hide(oldest)));
+                gone = oldest.and_then(|oldest| self.hide(oldest));
             }
-            let shown = Shown { value, bytes, session, expires, check_at: expires };
+            let shown = Shown { value, session, expires, check_at: expires };
             self.documents.entry(source.document).or_default().insert(source.number, shown);
             self.expiry_checks.insert((expires, source));
-            self.bytes += bytes;
             if let Some(session) = session {
                 self.sessions.entry(session).or_default().insert(source.document);
             }
-        }
-        while self.expiry_checks.len() > MAX_SOURCES || self.bytes > MAX_SHOWN_BYTES {
-            // Evict the awareness of the sender whose expiry check is due first. This is roughly the sender that has
-            // gone longest without an update.
-            let oldest = self.expiry_checks.iter().map(|(_, other)| *other).find(|other| *other != source);
-            let Some(hidden) = oldest.and_then(|oldest| self.hide(oldest)) else { break };
-            gone.push(hidden);
         }
         gone
     }
@@ -101,8 +83,7 @@ impl<T> Sources<T> {
     /// `None` if nothing was stored.
     pub fn hide(&mut self, source: Source) -> Option<(Source, T)> {
         let of_document = self.documents.get_mut(&source.document)?;
-        let Shown { value, bytes, session, check_at, .. } = of_document.remove(&source.number)?;
-        self.bytes -= bytes;
+        let Shown { value, session, check_at, .. } = of_document.remove(&source.number)?;
         if of_document.is_empty() {
             self.documents.remove(&source.document);
         }
@@ -193,9 +174,9 @@ mod tests {
     #[test]
     fn only_the_latest_awareness_of_each_sender_is_kept() {
         let mut sources = Sources::default();
-        sources.show(START, source(1), None, 1, 10);
-        sources.show(START, source(2), None, 1, 20);
-        sources.show(START, source(1), None, 1, 11);
+        sources.show(START, source(1), None, 10);
+        sources.show(START, source(2), None, 20);
+        sources.show(START, source(1), None, 11);
         assert_eq!(shown(&sources, START), [11, 20]);
         assert!(sources.shown(START, (ROOM, DocumentNumber(2))).next().is_none());
     }
@@ -203,10 +184,10 @@ mod tests {
     #[test]
     fn awareness_expires_unless_renewed() {
         let mut sources = Sources::default();
-        sources.show(START, source(1), None, 1, 10);
-        sources.show(START, source(2), None, 1, 20);
+        sources.show(START, source(1), None, 10);
+        sources.show(START, source(2), None, 20);
         let later = START.plus_ms(AWARENESS_EXPIRY_MS - 1);
-        sources.show(later, source(2), None, 1, 21);
+        sources.show(later, source(2), None, 21);
         assert!(expired(&mut sources, later).is_empty());
         let end = START.plus_ms(AWARENESS_EXPIRY_MS);
         assert_eq!(sources.next(), Some(end));
@@ -222,9 +203,9 @@ mod tests {
     fn removing_a_session_removes_only_its_own_awareness() {
         let mut sources = Sources::default();
         let elsewhere = Source { document: (ROOM, DocumentNumber(2)), number: 1 };
-        sources.show(START, source(1), Some(SESSION), 1, 10);
-        sources.show(START, elsewhere, Some(SESSION), 1, 11);
-        sources.show(START, source(2), None, 1, 20);
+        sources.show(START, source(1), Some(SESSION), 10);
+        sources.show(START, elsewhere, Some(SESSION), 11);
+        sources.show(START, source(2), None, 20);
         let gone: Vec<_> = sources.remove_session_awareness(SESSION, 1).into_iter().map(|(source, _)| source).collect();
         assert_eq!(gone, [source(1), elsewhere]);
         assert_eq!(shown(&sources, START), [20]);
@@ -236,40 +217,22 @@ mod tests {
     fn document_at_its_limit_of_awareness_senders_evicts_the_least_recently_updated() {
         let mut sources = Sources::default();
         for number in 0..MAX_SOURCES_PER_DOCUMENT as u64 {
-            assert!(sources.show(START.plus_ms(number), source(number), None, 1, 0).is_empty());
+            assert!(sources.show(START.plus_ms(number), source(number), None, 0).is_none());
         }
         let now = START.plus_ms(10_000);
-        sources.show(now, source(0), None, 1, 1);
-        let gone: Vec<_> =
-            sources.show(now, source(5_000), None, 1, 2).into_iter().map(|(gone, _)| gone.number).collect();
+        sources.show(now, source(0), None, 1);
+        let gone: Vec<_> = sources.show(now, source(5_000), None, 2).into_iter().map(|(gone, _)| gone.number).collect();
         assert_eq!(gone, [1]);
         assert_eq!(sources.shown(now, NOTES).count(), MAX_SOURCES_PER_DOCUMENT);
     }
 
     #[test]
-    fn total_number_of_awareness_sources_is_limited() {
-        let mut sources = Sources::default();
-        let source = |number: usize| Source { document: (ROOM, DocumentNumber(number as u32)), number: 1 };
-        for number in 0..MAX_SOURCES {
-            assert!(sources.show(START, source(number), None, 1, ()).is_empty());
-        }
-        assert_eq!(sources.show(START, source(MAX_SOURCES), None, 1, ()), [(source(0), ())]);
-        assert_eq!(sources.expiry_checks.len(), MAX_SOURCES);
-        sources.forget_room(ROOM);
-        assert!(sources.documents.is_empty() && sources.expiry_checks.is_empty() && sources.bytes == 0);
-    }
-
-    #[test]
-    fn larger_awareness_payload_evicts_other_senders_when_the_byte_limit_is_exceeded() {
+    fn forgetting_a_room_removes_the_awareness_of_all_its_documents() {
         let mut sources = Sources::default();
         for number in 0..3 {
-            assert!(sources.show(START.plus_ms(number), source(number), None, 1, 0).is_empty());
+            sources.show(START, Source { document: (ROOM, DocumentNumber(number)), number: 1 }, None, ());
         }
-        let now = START.plus_ms(10);
-        let gone = sources.show(now, source(0), None, MAX_SHOWN_BYTES - 1, 1);
-        assert_eq!(gone, [(source(1), 0)]);
-        assert_eq!(shown(&sources, now), [1, 0]);
-        assert!(sources.show(now, source(0), None, 1, 2).is_empty());
-        assert_eq!(sources.bytes, 2);
+        sources.forget_room(ROOM);
+        assert!(sources.documents.is_empty() && sources.expiry_checks.is_empty());
     }
 }

@@ -29,7 +29,8 @@ impl Viewed {
         let participant = "ada".parse().expect("a participant");
         let path = "notes.md".parse().expect("a path");
         let source = Source { document: (ROOM, NOTES), number: awareness_source_id(session, &participant) };
-        self.awareness.show(&self.hub, source, path, &participant, session, payload.into())
+        let memory = crate::memory::HostMemory::new(1 << 30).connections.share("shop", "ada");
+        self.awareness.show(&self.hub, source, path, (&participant, &memory), session, payload.into())
     }
 
     /// Returns the source id and the payload of each awareness event that the test's listener, `viewer`, received.

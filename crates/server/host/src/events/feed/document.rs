@@ -17,6 +17,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_admission::Held;
 use conclave_proto::events::EventBatch;
 use conclave_room::read;
 use conclave_types::{Clocks, DocumentNumber, DocumentPath, Revision};
@@ -27,12 +28,13 @@ use super::backlog::{Backlog, Next};
 use super::element::{Cursor, ELEMENT_BYTES, Element, ElementBody};
 use super::place::SubscriptionContext;
 use super::turns::{DocumentPermit, InMemoryDocumentPermits};
-use crate::documents::{self, ContentKnownToClient, MissingUpdates, UpdateMissingFromReader};
+use crate::documents::{self, ContentKnownToClient, DocumentReader, MissingUpdates, UpdateMissingFromReader};
 use crate::events::commits::CommitLookup;
 use crate::events::hub::{Channel, EventSubject, ListenerHandle, PublishedEvent, Taken};
 use crate::events::update::Update;
 use crate::faults::Fault;
 use crate::shard::broken;
+use crate::workers;
 
 const NO_REVISION: Revision = Revision(0);
 
@@ -57,7 +59,7 @@ pub struct DocumentFeed {
 
 enum Phase {
     Waiting,
-    Reading { joined: oneshot::Receiver<Result<MissingUpdates, Fault>>, turn: DocumentPermit },
+    Reading { joined: oneshot::Receiver<Result<(MissingUpdates, Held), Fault>>, turn: DocumentPermit },
     Sending(Sending),
     Awareness { shown: VecDeque<Arc<PublishedEvent>>, vector: Bytes },
     Following,
@@ -73,6 +75,7 @@ struct Sending {
     /// subscriber's state vector, or include the document's compacted state.
     is_resumable: bool,
     _turn: DocumentPermit,
+    _memory: Held,
 }
 
 impl DocumentFeed {
@@ -166,10 +169,19 @@ impl DocumentFeed {
 
     /// Reads the updates that the subscriber is missing. A small document is read within this call; a large one is read
     /// in a background task of the shard.
-    fn read(&self) -> oneshot::Receiver<Result<MissingUpdates, Fault>> {
+    fn read(&self) -> oneshot::Receiver<Result<(MissingUpdates, Held), Fault>> {
         let have = if self.joined_once { ContentKnownToClient::After(self.cursor.sent()) } else { self.first.clone() };
         let (shard, room, number) = (self.at.shard.clone(), self.at.room, self.number);
-        let mut join = Box::pin(async move { documents::join(&shard, room, number, have).await });
+        let memory = self.at.read_ahead();
+        let join = async move {
+            let bytes = DocumentReader::of(&shard, room, number).header()?.bytes() as usize;
+            memory.wait_for_room(bytes).await;
+            let mut held = memory.charge(bytes);
+            let missing = documents::join(&shard, room, number, have).await?;
+            held.set(missing.updates.iter().map(|missing| missing.update.len()).sum());
+            Ok((missing, held))
+        };
+        let mut join = Box::pin(workers::on_behalf_of(self.at.claims.project.clone(), join));
         let (mut tell, joined) = oneshot::channel();
         if let Some(done) = (&mut join).now_or_never() {
             // Cannot fail: the receiver is still in scope.
@@ -193,7 +205,7 @@ impl DocumentFeed {
         joined
     }
 
-    fn sending(&mut self, joined: MissingUpdates, turn: DocumentPermit) -> Result<Phase, Fault> {
+    fn sending(&mut self, (joined, memory): (MissingUpdates, Held), turn: DocumentPermit) -> Result<Phase, Fault> {
         let MissingUpdates { updates, revision, vector } = joined;
         let (tables, shard_id) = (self.at.shard.tables(), self.at.shard.id());
         let view = read::document_by_number(&tables, shard_id, self.at.room, self.number).map_err(broken)?;
@@ -222,7 +234,7 @@ impl DocumentFeed {
             &self.at.shard.snapshot_tables(),
             self.at.room,
         ))?;
-        Ok(Phase::Sending(Sending { backlog, revision, vector, is_resumable, _turn: turn }))
+        Ok(Phase::Sending(Sending { backlog, revision, vector, is_resumable, _turn: turn, _memory: memory }))
     }
 
     /// Returns the next batch of the updates that were read from storage. The subscriber cannot resume between updates

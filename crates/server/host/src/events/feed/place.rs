@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 
 use crate::events::hub::{Channel, Listener, ListenerHandle, Payer};
 use crate::faults::{self, Fault};
+use crate::memory::MemoryShare;
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
 use crate::state::reads::{RoomOnLeader, check_revision_was_not_skipped};
@@ -62,7 +63,13 @@ impl SubscriptionContext {
         let listening = self.leading.hub.join(self.room, channel, self.listener, wake.clone());
         let flow = Flow { host: None, project: self.claims.project.clone(), room: Some(self.room_name.clone()) };
         listening.charge_to(Payer { admission: self.shard.admission().clone(), flow });
+        listening.count_events_in(|| self.shard.memory().recent_events.of_room(&self.claims.project, &self.room_name));
         listening
+    }
+
+    /// Returns the subscriber's share of the memory for data that waits for its stream.
+    pub fn read_ahead(&self) -> MemoryShare {
+        self.shard.memory().read_ahead.of(&self.claims)
     }
 
     /// True if `session` is the subscriber's own session.

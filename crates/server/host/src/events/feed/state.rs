@@ -20,6 +20,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_admission::Held;
 use conclave_proto::events::{EncodedEvent, EventBatch};
 use conclave_proto::v1;
 use conclave_room::read::ReadLimits;
@@ -71,12 +72,18 @@ enum Phase {
 }
 
 /// The changes of the watched keys that were published after a snapshot's revision.
-#[derive(Default)]
 struct Buffer {
     events: VecDeque<Arc<PublishedEvent>>,
-    bytes: usize,
+    /// The size of all events that were buffered.
+    bytes: Held,
     /// The buffer has all changes of the watched keys up to this revision.
     read_to: Revision,
+}
+
+impl Buffer {
+    fn has_room(&self) -> bool {
+        self.bytes.amount() < MAX_BUFFERED_BYTES && self.bytes.share().check(0).is_ok()
+    }
 }
 
 /// The result of one read from the hub, the leader's in-memory buffer of recent events.
@@ -189,7 +196,8 @@ impl StateFeed {
         self.read_buffered_changes(Revision(u64::MAX))?;
         let snapshot = Snapshot::begin(&self.at)?;
         let gap = Element::gap(self.cursor, self.cursor, snapshot.revision());
-        self.phase = Phase::Snapshot(snapshot, Some(Buffer::default()));
+        let buffer = Buffer { events: VecDeque::new(), bytes: self.at.read_ahead().charge(0), read_to: Revision(0) };
+        self.phase = Phase::Snapshot(snapshot, Some(buffer));
         Ok((self.cursor != Revision(0)).then_some(gap))
     }
 
@@ -216,9 +224,10 @@ impl StateFeed {
             let Phase::Snapshot(_, kept) = &mut self.phase else { break };
             match (published, kept.as_mut()) {
                 (Published::Nothing, _) => break,
-                (Published::Changes(events, read_to), Some(buffer)) if buffer.bytes < MAX_BUFFERED_BYTES => {
+                (Published::Changes(events, read_to), Some(buffer)) if buffer.has_room() => {
                     buffer.read_to = buffer.read_to.max(read_to);
-                    buffer.bytes += events.iter().map(|event| event.event.len()).sum::<usize>();
+                    let added: usize = events.iter().map(|event| event.event.len()).sum();
+                    buffer.bytes.set(buffer.bytes.amount() + added);
                     buffer.events.extend(events);
                 }
                 _ => *kept = None,

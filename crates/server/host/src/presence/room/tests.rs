@@ -25,6 +25,7 @@ fn session_attach_request(participant: &str, session: SessionId) -> AttachReques
         attributes: BTreeMap::new(),
         lease_ms: LEASE_MS,
         replace: false,
+        memory: None,
     }
 }
 

@@ -6,7 +6,7 @@ use conclave_proto::v1::server_frame::Body;
 use conclave_proto::v1::{self, follow_messages_response};
 use tokio::time::timeout;
 
-use super::{LAB, LOG, revisions};
+use super::{LAB, LOG, post_request, revisions};
 use crate::cluster::{Cluster, ONE_HOST, PATIENCE};
 
 /// Number of messages that overflows both the host's buffer of recent events and the transport buffers.
@@ -33,6 +33,31 @@ async fn slow_subscriber_gets_every_event_once_and_blocks_no_other_client() {
     let (mut log, mut room) = (Vec::new(), Vec::new());
     read_revisions_of_both_subscriptions(&mut slow, MANY as usize, &mut log, &mut room).await;
     assert!(log == posted && room == posted, "{}", differences(&log, &room, &posted));
+}
+
+#[tokio::test]
+async fn stalled_subscriber_is_ended_when_memory_is_short_and_resumes_without_a_gap() {
+    let cluster = Cluster::with_memory(2 << 20).await;
+    let (_, _, ada) = cluster.with_room("lab", "ada").await;
+    let mut stalled = cluster.caller(0, "ada").await.begin("lab").await.unwrap();
+    stalled.follow(1, 1, LOG, 0).await;
+    let mut posted = Vec::new();
+    for _ in 0..100 {
+        posted.push(ada.call(post_request(vec![b'm'; 60_000])).await.unwrap().revision);
+    }
+    // This session shares its memory with the stalled one, and gets nothing until that has ended.
+    let seen = ada.begin("lab").await.unwrap().follow(1, 1, LOG, 0).await;
+    assert_eq!(revisions(&seen), posted);
+
+    let mut seen = Vec::new();
+    while let Ok(frame) = stalled.next().await {
+        let Some(Body::EventBatch(batch)) = frame.body else { panic!("{frame:?}") };
+        seen.extend(revisions(&batch.events().unwrap()));
+        assert!(seen.len() < posted.len(), "the stream was not ended");
+    }
+    let after = seen.last().copied().unwrap_or(0);
+    seen.extend(revisions(&ada.begin("lab").await.unwrap().follow(1, 1, LOG, after).await));
+    assert_eq!(seen, posted);
 }
 
 /// Describes the first differences between received and posted revisions; the full lists are too long to print.
