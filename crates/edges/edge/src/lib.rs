@@ -36,6 +36,7 @@ pub mod work;
 pub use actor::Actor;
 pub use caller::{Caller, last_path_segment};
 pub use conclave_auth::meter::{Account, Budget, Unmetered};
+pub use conclave_budget as budget;
 pub use conclave_network::Peer;
 pub use conclave_outgoing as outgoing;
 pub use conclave_websocket as websocket;

@@ -23,8 +23,9 @@ pub const STORE: &str = "librocksdb-sys";
 
 /// Crates that run in the simulation. They must not link RocksDB, because the simulation cannot control the threads of
 /// a C++ library.
-pub const SIMULATED: [&str; 29] = [
+pub const SIMULATED: [&str; 30] = [
     "conclave-types",
+    "conclave-budget",
     "conclave-admission",
     "conclave-calls",
     "conclave-outgoing",
@@ -65,14 +66,15 @@ pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gatew
 
 /// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
 /// in `UNSHIPPED`.
-pub const EDGES: [(&str, &[&str]); 54] = [
+pub const EDGES: [(&str, &[&str]); 55] = [
     ("conclave-types", &[]),
+    ("conclave-budget", &[]),
     ("conclave-network", &[]),
     ("conclave-faults", &[]),
     ("conclave-page", &[]),
     ("conclave-outgoing", &[]),
     ("conclave-objects", &["conclave-outgoing"]),
-    ("conclave-websocket", &["conclave-network"]),
+    ("conclave-websocket", &["conclave-budget", "conclave-network"]),
     ("conclave-room", &["conclave-types"]),
     ("conclave-document", &["conclave-types"]),
     ("conclave-placement", &["conclave-types"]),
@@ -93,6 +95,7 @@ pub const EDGES: [(&str, &[&str]); 54] = [
         "conclave-edge",
         &[
             "conclave-auth",
+            "conclave-budget",
             "conclave-client",
             "conclave-network",
             "conclave-outgoing",
@@ -187,7 +190,7 @@ pub const EDGES: [(&str, &[&str]); 54] = [
         ],
     ),
     ("conclave-access", &["conclave-types", "conclave-proto", "conclave-auth", "conclave-oidc", "conclave-cluster"]),
-    ("conclave-admission", &["conclave-telemetry", "conclave-types"]),
+    ("conclave-admission", &["conclave-budget", "conclave-telemetry", "conclave-types"]),
     (
         "conclave-host",
         &[
@@ -223,6 +226,7 @@ pub const EDGES: [(&str, &[&str]); 54] = [
             "conclave-objects",
             "conclave-telemetry",
             "conclave-websocket",
+            "conclave-budget",
             "conclave-calls",
             "conclave-admission",
         ],
