@@ -101,6 +101,7 @@ pub fn start_gateway(table: &TableClient, tasks: &mut JoinSet<()>) -> Edge {
         revocations: watch::channel(()).1,
         closing: Default::default(),
         finishing: Default::default(),
+        memory: gateway.memory(),
         tls: false,
         meter: Arc::new(conclave_edge::Unmetered),
         clock,

@@ -117,6 +117,9 @@ section! { CLUSTER "The cluster, as a host knows it":
     HOSTS "conclave.hosts" Gauge, Count("host"), BY_MEMBERSHIP,
         "Hosts that are `up`, `draining` or `lost`, without removed hosts. A host that does not answer stays `up` \
          until `cluster.replace_after` has passed.";
+    HOSTS_LACKING_SPACE "conclave.hosts.lacking_space" Gauge, Count("host"), &[],
+        "Hosts whose disk has no space for a replica that it should get. Only the leader of the metadata group counts \
+         them; the other hosts report 0.";
     MOVES_RUNNING "conclave.moves.running" Gauge, Count("move"), &[],
         "Moves of replicas between hosts that have begun and not ended. Each host reports the number of the whole \
          cluster.";
@@ -164,6 +167,8 @@ section! { WRITES "Writes of a host":
         "Commands that share a log entry.";
     SYNC_DURATION "conclave.log.sync.duration" Histogram(TIMES), Seconds, &[],
         "How long a sync of the write-ahead log takes. It covers the entries of all shards that wait for it.";
+    WRITE_AGE "conclave.log.write.age" Gauge, Seconds, &[],
+        "Time for which the running write or sync of the write-ahead log has lasted; 0 if none runs.";
     WRITES_SLOWED "conclave.writes.slowed" Histogram(TIMES), Seconds, &[],
         "How long clients' writes were held back because the store was behind. Those that were not are not counted.";
     WRITES_REFUSED "conclave.writes.refused" Counter, Count("write"), &[],
@@ -267,7 +272,11 @@ section! { GATEWAY "Gateway":
     SOCKETS "conclave.sockets" Gauge, Count("socket"), &[],
         "WebSockets of editors that are open.";
     RETAINED "conclave.retained" Gauge, Bytes, &[],
-        "Bytes of clients that are kept to be sent again if a host is lost.";
+        "Memory that counts against `gateway.memory_mib`: requests, waiting output and caches.";
+    RETAINED_LIMIT "conclave.retained.limit" Gauge, Bytes, &[],
+        "The value of `gateway.memory_mib`. From 5/8 of it on, the callers that hold the most are refused.";
+    RETAINED_CUTS "conclave.retained.cuts" Counter, Count("request"), &[],
+        "Streams, sockets and calls that were cut to free memory, mostly because their clients had stalled.";
     QUOTA_REFUSED "conclave.quota.refused" Counter, Count("request"), BY_LIMIT,
         "Requests that a quota refused. The audit names the project and the caller.";
     QUOTA_DELAYED "conclave.quota.delayed" Counter, Count("pause"), &[],

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_network::Connection;
+use conclave_budget::Footprint;
 use http::header::{
     CONNECTION, HeaderMap, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION,
     UPGRADE,
@@ -11,6 +11,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::Role;
 use tonic::body::Body;
 
 use crate::Socket;
@@ -43,21 +44,19 @@ impl Refused {
 }
 
 /// A connection that becomes a WebSocket once the response of [`accept`] has been sent.
-pub struct Upgrade(OnUpgrade);
+pub struct Upgrade(OnUpgrade, Footprint);
 
 impl Upgrade {
+    /// The socket's buffers will count in the [current footprint](Footprint::current).
     pub fn of<B>(request: &mut Request<B>) -> Upgrade {
-        Upgrade(hyper::upgrade::on(request))
+        Upgrade(hyper::upgrade::on(request), Footprint::current())
     }
 
-    /// Waits for the connection. Returns `None` if the client left before it received the response.
-    pub async fn connection(self) -> Option<impl Connection> {
-        Some(TokioIo::new(tokio::time::timeout(UPGRADE_TIMEOUT, self.0).await.ok()?.ok()?))
-    }
-
-    /// Waits for the [connection](Self::connection), and returns its socket.
+    /// Waits for the connection, and returns its socket. Returns `None` if the client left before it received the
+    /// response.
     pub async fn socket(self, max_message_bytes: usize) -> Option<Socket> {
-        Some(Socket::new(self.connection().await?, max_message_bytes))
+        let connection = TokioIo::new(tokio::time::timeout(UPGRADE_TIMEOUT, self.0).await.ok()?.ok()?);
+        Some(Socket::with_role(Role::Server, connection, max_message_bytes, self.1))
     }
 }
 

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use conclave_budget::Footprint;
 use conclave_network::Connection;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
@@ -18,26 +19,42 @@ const READ_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Line {
     connection: Box<dyn Connection>,
+    pub footprint: Footprint,
     reading: IdleTimeout,
     writing: IdleTimeout,
     /// Number of bytes that were read from the connection.
     pub read_bytes: u64,
     /// Number of attempts to write or flush.
     pub writes: u64,
+    /// Number of bytes that the connection has taken.
+    pub written_bytes: u64,
 }
 
 impl Line {
-    pub fn new(connection: impl Connection) -> Line {
+    pub fn new(connection: impl Connection, footprint: Footprint) -> Line {
         let (reading, writing) = (IdleTimeout::new(READ_IDLE_TIMEOUT), IdleTimeout::new(WRITE_IDLE_TIMEOUT));
-        Line { connection: Box::new(connection), reading, writing, read_bytes: 0, writes: 0 }
+        Line {
+            connection: Box::new(connection),
+            footprint,
+            reading,
+            writing,
+            read_bytes: 0,
+            writes: 0,
+            written_bytes: 0,
+        }
     }
 
     /// Runs `attempt` on the connection. If it returns `WouldBlock`, the task is woken when the connection is ready.
+    /// Fails once the footprint is cut.
     pub fn poll<T>(
         &mut self,
         context: &mut Context<'_>,
         attempt: impl FnOnce(&mut Now<'_, '_>) -> Result<T, Error>,
     ) -> Poll<Result<T, Error>> {
+        self.footprint.wake_on_cut(context.waker());
+        if self.footprint.is_cut() {
+            return Poll::Ready(Err(Error::Io(io::ErrorKind::OutOfMemory.into())));
+        }
         match attempt(&mut Now { line: self, context }) {
             Err(Error::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
             done => Poll::Ready(done),
@@ -76,7 +93,7 @@ impl Write for Now<'_, '_> {
             // timeout too, not only the write timeout.
             self.line.reading.end = None;
         }
-        now(self.line.writing.with(written, self.context))
+        now(self.line.writing.with(written, self.context)).inspect(|bytes| self.line.written_bytes += *bytes as u64)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -1,5 +1,6 @@
 //! Implements the client side of the WebSocket opening handshake (RFC 6455, section 4.1).
 
+use conclave_budget::Footprint;
 use http::header::{CONNECTION, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE};
 use http::{HeaderMap, HeaderValue, Response};
 use hyper_util::rt::TokioIo;
@@ -32,6 +33,6 @@ impl Offer {
             return None;
         }
         let connection = hyper::upgrade::on(response).await.ok()?;
-        Some(Socket::with_role(Role::Client, TokioIo::new(connection), max_message_bytes))
+        Some(Socket::with_role(Role::Client, TokioIo::new(connection), max_message_bytes, Footprint::current()))
     }
 }

@@ -1,5 +1,6 @@
 //! Wraps one WebSocket: messages, pings and closing.
 
+mod buffers;
 #[cfg(test)]
 mod tests;
 
@@ -8,6 +9,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_budget::Footprint;
 use conclave_network::Connection;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -16,10 +18,13 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig, WebSocketContext};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
+use self::buffers::Buffers;
 use crate::line::{Line, Now};
 
 /// Size of the read buffer, which every socket allocates even when idle.
 const READ_BUFFER_BYTES: usize = 4 << 10;
+/// Size of the buffers from which they are freed after a write, and not only after a ping.
+const LARGE_BUFFER_BYTES: usize = 256 << 10;
 /// Interval between pings to the peer.
 pub const PING_INTERVAL: Duration = Duration::from_secs(15);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -63,6 +68,7 @@ pub struct Socket {
 struct State {
     line: Line,
     frames: WebSocketContext,
+    buffers: Buffers,
     /// True after an oversized message was rejected. The rest of the rejected message is still unread on the
     /// connection.
     is_overrun: bool,
@@ -77,13 +83,19 @@ struct State {
 impl Socket {
     /// Returns the server's end of a connection.
     pub fn new(connection: impl Connection, max_message_bytes: usize) -> Socket {
-        Socket::with_role(Role::Server, connection, max_message_bytes)
+        Socket::with_role(Role::Server, connection, max_message_bytes, Footprint::current())
     }
 
-    pub(crate) fn with_role(role: Role, connection: impl Connection, max_message_bytes: usize) -> Socket {
+    pub(crate) fn with_role(
+        role: Role,
+        connection: impl Connection,
+        max_message_bytes: usize,
+        footprint: Footprint,
+    ) -> Socket {
         let config = WebSocketConfig::default().read_buffer_size(READ_BUFFER_BYTES);
         let state = State {
-            line: Line::new(connection),
+            buffers: Buffers::new(&footprint),
+            line: Line::new(connection, footprint),
             frames: WebSocketContext::new(role, Some(config)),
             is_overrun: false,
             parsed_bytes: 0,
@@ -130,11 +142,8 @@ impl Socket {
 
     /// Sends messages in order, and waits until the connection has taken them. Not cancel-safe.
     pub async fn write(&self, messages: impl IntoIterator<Item = impl Into<Bytes>>) -> Result<(), Gone> {
-        for message in messages {
-            self.state.lock().may_have_grown = true;
-            self.put(Message::Binary(message.into())).await?;
-        }
-        self.flush().await
+        let messages: Vec<Message> = messages.into_iter().map(|message| Message::Binary(message.into())).collect();
+        self.write_messages(messages).await
     }
 
     /// Sends one message of either kind, and waits until the connection has taken it.
@@ -143,22 +152,14 @@ impl Socket {
             Payload::Binary(bytes) => Message::Binary(bytes),
             Payload::Text(text) => Message::Text(text.into()),
         };
-        self.state.lock().may_have_grown = true;
-        self.put(message).await?;
-        self.flush().await
+        self.write_messages(vec![message]).await
     }
 
     /// Sends a ping. A server also frees the buffers, which otherwise keep the size of the largest message.
     pub async fn ping(&self) -> Result<(), Gone> {
         self.put(Message::Ping(Bytes::new())).await?;
         self.flush().await?;
-        let mut state = self.state.lock();
-        // `parsed_bytes` assumes the masked frames of a client.
-        let has_parsed_all = self.role == Role::Server && state.parsed_bytes == state.line.read_bytes;
-        if state.may_have_grown && !state.line.is_write_blocked() && has_parsed_all {
-            state.frames = WebSocketContext::new(Role::Server, Some(*state.frames.get_config()));
-            state.may_have_grown = false;
-        }
+        self.free_buffers_if_empty();
         Ok(())
     }
 
@@ -200,6 +201,38 @@ impl Socket {
         let _ = timeout(CLOSE_TIMEOUT, closing).await;
     }
 
+    async fn write_messages(&self, messages: Vec<Message>) -> Result<(), Gone> {
+        if messages.is_empty() {
+            return self.flush().await;
+        }
+        let _unwritten = {
+            let mut state = self.state.lock();
+            state.may_have_grown = true;
+            state.buffers.begin_write(messages.iter().map(Message::len).max().unwrap_or(0));
+            state.line.footprint.waiting().of(messages.iter().map(Message::len).sum())
+        };
+        for message in messages {
+            self.put(message).await?;
+        }
+        self.flush().await?;
+        if self.state.lock().buffers.bytes() >= LARGE_BUFFER_BYTES {
+            self.free_buffers_if_empty();
+        }
+        Ok(())
+    }
+
+    /// Call this only after a flush.
+    fn free_buffers_if_empty(&self) {
+        let mut state = self.state.lock();
+        // `parsed_bytes` assumes the masked frames of a client.
+        let has_parsed_all = self.role == Role::Server && state.parsed_bytes == state.line.read_bytes;
+        if state.may_have_grown && !state.line.is_write_blocked() && has_parsed_all {
+            state.frames = WebSocketContext::new(Role::Server, Some(*state.frames.get_config()));
+            state.may_have_grown = false;
+            state.buffers.free();
+        }
+    }
+
     /// Buffers a message for sending. If the write buffer is full, waits for it to be flushed.
     async fn put(&self, message: Message) -> Result<(), Gone> {
         let mut message = Some(message);
@@ -221,8 +254,12 @@ impl Socket {
         mut attempt: impl FnMut(&mut WebSocketContext, &mut Now<'_, '_>) -> Result<(), Error>,
     ) -> Result<(), Gone> {
         poll_fn(|context| {
-            let State { line, frames, blocked_writer, .. } = &mut *self.state.lock();
+            let State { line, frames, buffers, blocked_writer, .. } = &mut *self.state.lock();
+            let before = line.written_bytes;
             let written = line.poll(context, |now| attempt(frames, now));
+            if written.is_pending() && line.written_bytes > before {
+                buffers.note_progress();
+            }
             *blocked_writer = written.is_pending().then(|| context.waker().clone());
             written.map_err(|_| Gone)
         })
@@ -239,12 +276,18 @@ impl Socket {
 impl State {
     fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<Result<Payload, ReadError>> {
         loop {
-            let read = ready!(self.line.poll(context, |now| self.frames.read(now)));
+            let before = self.line.read_bytes;
+            let read = self.line.poll(context, |now| self.frames.read(now));
+            self.buffers.add_input((self.line.read_bytes - before) as usize);
+            let read = ready!(read);
+            if let Ok(message) = &read {
+                self.buffers.take_input(message);
+            }
             self.parsed_bytes += read.as_ref().map_or(0, |message| min_frame_bytes(message.len()));
             return Poll::Ready(match read {
                 Ok(Message::Binary(bytes)) => {
                     self.may_have_grown = true;
-                    Ok(Payload::Binary(bytes))
+                    Ok(Payload::Binary(self.line.footprint.kept().attach(bytes)))
                 }
                 Ok(Message::Text(text)) => {
                     self.may_have_grown = true;

@@ -6,6 +6,7 @@ use conclave_auth::delegation::{DELEGATORS_CLAIM, Delegator, delegators_of};
 use conclave_auth::issued_for::{ORIGIN_CLAIM, time_of_iat, time_of_token};
 use conclave_auth::token::unverified_claims;
 use conclave_auth::{AccessibleRooms, EdgeGrant, Rights, TokenId};
+use conclave_budget::Footprint;
 use conclave_client::ClientError;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{CredentialKind, GetCallerRequest};
@@ -45,12 +46,13 @@ pub struct Caller {
 
 impl Edge {
     /// Verifies a credential of any kind. A bad one fails with `Unauthenticated`, or with `InvalidArgument` if it
-    /// cannot be the value of a header.
+    /// cannot be the value of a header. The memory of the current request then counts for the caller.
     pub async fn authenticate(&self, credential: &str) -> Result<Caller, ClientError> {
         let mut revocations = self.0.environment.revocations.clone();
         revocations.mark_unchanged();
         let caller = self.call(credential, GetCallerRequest {}).await?.caller.unwrap_or_default();
         let project = last_path_segment(&caller.project);
+        Footprint::current().assign(&project, &caller.participant);
         let rooms = AccessibleRooms::of_field(&last_path_segment(&caller.room)).map_err(crate::refusal)?;
         Ok(Caller {
             kind: caller.credential(),

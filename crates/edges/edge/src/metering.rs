@@ -6,12 +6,15 @@
 use std::sync::Arc;
 
 use conclave_auth::meter::{Account, Origin, User};
+use conclave_budget::Footprint;
 
 use crate::{Caller, Edge};
 
 impl Edge {
     /// Opens an account for a client that has no credential of the cluster. `room` and `participant` may be empty.
+    /// The memory of the current request then counts for the room.
     pub fn account(&self, project: &str, room: &str, participant: &str) -> Arc<dyn Account> {
+        Footprint::current().assign(project, room);
         let user = User { project, room, participant, credential: String::new(), origin: Origin::Client, claims: None };
         self.0.environment.meter.open(user)
     }

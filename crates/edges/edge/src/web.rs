@@ -9,6 +9,8 @@ use std::convert::Infallible;
 
 use axum::Router;
 use bytes::Bytes;
+use conclave_budget::Exceeded;
+use conclave_proto::status::ApiError;
 use futures::{Stream, StreamExt};
 use http::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri};
@@ -37,6 +39,8 @@ pub enum Refusal {
     TooSlow,
     #[error("the body was cut off; send the request again")]
     CutOff,
+    #[error("{}", ApiError::memory_used(.0).message)]
+    NoMemory(Exceeded),
     #[error("the header Origin names another host; web pages may not call this one")]
     OtherOrigin,
 }
@@ -46,6 +50,7 @@ impl Refusal {
         match self {
             Refusal::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             Refusal::TooSlow | Refusal::CutOff => StatusCode::BAD_REQUEST,
+            Refusal::NoMemory(_) => StatusCode::TOO_MANY_REQUESTS,
             Refusal::OtherOrigin => StatusCode::FORBIDDEN,
         }
     }

@@ -54,5 +54,7 @@ fn response_event(route: &Route, response: &DynamicMessage, values: Values) -> V
     event.extend_from_slice(b"data: ");
     write::append(&mut event, response, values);
     event.extend_from_slice(b"\n\n");
+    // The event may wait long for its client, and only its length counts in the gateway's memory.
+    event.shrink_to_fit();
     event
 }

@@ -118,6 +118,7 @@ impl From<Refusal> for Problem {
             Refusal::TooLarge { limit } => {
                 error(ErrorReason::TooLarge).with("field", "body").with("limit", limit).into()
             }
+            Refusal::NoMemory(holder) => ApiError::memory_used(holder).into(),
             _ => error(ErrorReason::Malformed).into(),
         }
     }

@@ -89,7 +89,9 @@ impl Meshwork {
 fn check_complete(mirror: &Mirror) -> Result<()> {
     match mirror.is_complete() {
         true => Ok(()),
-        false => Err(Error::unavailable("the meshwork does not fit into this gateway's memory (gateway.mirror_mib)")),
+        false => Err(Error::unavailable(
+            "the meshwork does not fit into this gateway's memory (gateway.mirror_mib and memory_mib)",
+        )),
     }
 }
 

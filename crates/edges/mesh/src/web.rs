@@ -35,7 +35,10 @@ pub(crate) fn bearer(headers: &HeaderMap) -> Result<String, Error> {
 
 /// Reads the whole body of a request, within the limits of size and time.
 pub(crate) async fn read_body(body: Body) -> Result<Bytes, Error> {
-    Ok(web::read_body(body, MAX_BODY_BYTES).await?)
+    let bytes = web::read_body(body, MAX_BODY_BYTES).await?;
+    // A waiting call keeps its parsed arguments.
+    conclave_edge::budget::Footprint::current().kept().of(bytes.len()).keep_until_end();
+    Ok(bytes)
 }
 
 impl From<Refusal> for Error {
@@ -48,6 +51,7 @@ impl From<Refusal> for Error {
                 Error::invalid("body", format!("must arrive within {} seconds", BODY_TIMEOUT.as_secs()))
             }
             Refusal::CutOff => Error::invalid("body", "was cut off; send the request again"),
+            Refusal::NoMemory(_) => Error::new(Code::RateLimited, refusal.to_string()),
             Refusal::OtherOrigin => Error::new(Code::Forbidden, refusal.to_string()),
         }
     }

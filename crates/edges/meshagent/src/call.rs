@@ -42,7 +42,7 @@ impl Call {
 }
 
 /// An item of an input stream, with its share of the connection's input buffer.
-pub type Chunk = (Result<Content>, OwnedSemaphorePermit);
+pub type Chunk = (Result<Content>, OwnedSemaphorePermit, conclave_edge::budget::Charge);
 
 /// The items that the client streams to a call. The default has none.
 #[derive(Default)]

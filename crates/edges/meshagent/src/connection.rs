@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_client::{Client, Reply, Session};
 use conclave_edge::Caller;
+use conclave_edge::budget::Footprint;
 use conclave_proto::methods::Framed;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
@@ -40,6 +41,7 @@ pub struct Connection {
     pub closed: CancellationToken,
     /// Keeps the order of requests while the session's window is full.
     pub window_turn: Mutex<()>,
+    pub footprint: Footprint,
     pub outbox: Outbox,
     pub queues: queues::State,
     pub messaging: messaging::State,

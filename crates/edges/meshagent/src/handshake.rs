@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Request, State};
+use conclave_edge::budget::Footprint;
 use conclave_edge::websocket::{Upgrade, offered_protocols};
 use conclave_edge::{Body, Outcome, web};
 use http::header::SEC_WEBSOCKET_PROTOCOL;
@@ -69,7 +70,7 @@ pub async fn answer(State(shared): State<Arc<Shared>>, mut request: Request) -> 
     match joined {
         Ok(joined) => {
             operation.finish(Outcome::Ok);
-            tokio::spawn(serve(joined, upgrade, web::query(&head.uri, "v")));
+            tokio::spawn(Footprint::current().scope(serve(joined, upgrade, web::query(&head.uri, "v"))));
         }
         Err(Refusal::Temporary(reason)) => {
             operation.finish(Outcome::Failed);

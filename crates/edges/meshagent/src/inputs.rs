@@ -3,6 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
+use conclave_edge::budget::{Charge, Footprint};
 use tokio::sync::{Semaphore, mpsc};
 
 use crate::call::{Chunk, Input};
@@ -16,7 +17,8 @@ pub struct Inputs {
     open: HashMap<String, mpsc::UnboundedSender<Chunk>>,
     /// Items of unknown calls, oldest first. Python 0.31 sends a call's first item before the call.
     early: VecDeque<Item>,
-    early_bytes: usize,
+    early_size: Charge,
+    footprint: Footprint,
     space: Arc<Semaphore>,
 }
 
@@ -30,7 +32,8 @@ pub struct Item {
 impl Inputs {
     pub fn new() -> Inputs {
         let space = Arc::new(Semaphore::new(MAX_INPUT_BYTES));
-        Inputs { open: HashMap::new(), early: VecDeque::new(), early_bytes: 0, space }
+        let footprint = Footprint::current();
+        Inputs { open: HashMap::new(), early: VecDeque::new(), early_size: footprint.kept(), footprint, space }
     }
 
     /// Opens the stream of a new call. Call [`Inputs::deliver_early`] once its handler runs.
@@ -51,7 +54,7 @@ impl Inputs {
         let own;
         (own, self.early) = std::mem::take(&mut self.early).into_iter().partition(|item| item.call_id == call_id);
         for item in own {
-            self.early_bytes -= item.size_bytes;
+            self.early_size.set(self.early_size.bytes() - item.size_bytes);
             self.deliver(item).await;
         }
     }
@@ -62,7 +65,7 @@ impl Inputs {
         let is_last = item.content.as_ref().is_ok_and(Content::is_close);
         if let Ok(space) = self.space.clone().acquire_many_owned(item.size_bytes.min(MAX_INPUT_BYTES) as u32).await {
             // A handler that has ended needs no input.
-            let _ = stream.send((item.content, space));
+            let _ = stream.send((item.content, space, self.footprint.kept().of(item.size_bytes)));
         }
         if is_last {
             self.open.remove(&item.call_id);
@@ -70,12 +73,13 @@ impl Inputs {
     }
 
     fn keep(&mut self, item: Item) {
-        self.early_bytes += item.size_bytes;
-        while (self.early_bytes > MAX_INPUT_BYTES || self.early.len() >= MAX_REQUESTS)
+        let mut bytes = self.early_size.bytes() + item.size_bytes;
+        while (bytes > MAX_INPUT_BYTES || self.early.len() >= MAX_REQUESTS)
             && let Some(oldest) = self.early.pop_front()
         {
-            self.early_bytes -= oldest.size_bytes;
+            bytes -= oldest.size_bytes;
         }
+        self.early_size.set(bytes);
         self.early.push_back(item);
     }
 }

@@ -1,12 +1,15 @@
 //! Queues the messages for one socket. The queue is bounded in bytes, and its senders wait in order.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use conclave_edge::budget::{Charge, Footprint, STALLED_AFTER};
 use conclave_edge::websocket::{Gone, Socket};
 use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
 
 use crate::error::{Error, Result};
 use crate::limits::MAX_OUTPUT_BYTES;
@@ -16,11 +19,14 @@ use crate::wire;
 const MIN_MESSAGE_BYTES: usize = 256;
 /// Maximum number of messages in one write to the socket.
 const MAX_BATCH: usize = 256;
+/// Estimated size of the events that wait in a connection's subscriptions while its client does not read.
+const BACKLOG_BYTES: usize = 8 << 20;
 
 /// The sending half of the queue.
 pub struct Outbox {
     messages: mpsc::UnboundedSender<Box<Outgoing>>,
     space: Arc<Semaphore>,
+    footprint: Footprint,
     last_id: AtomicU64,
 }
 
@@ -31,13 +37,15 @@ pub struct Unwritten(mpsc::UnboundedReceiver<Box<Outgoing>>);
 pub struct Outgoing {
     packets: Vec<Bytes>,
     written: Option<oneshot::Sender<()>>,
+    charge: Charge,
     _space: OwnedSemaphorePermit,
 }
 
 #[expect(clippy::disallowed_methods, reason = "each message holds a share of MAX_OUTPUT_BYTES")]
 pub fn channel() -> (Outbox, Unwritten) {
     let (messages, rx) = mpsc::unbounded_channel();
-    (Outbox { messages, space: Arc::new(Semaphore::new(MAX_OUTPUT_BYTES)), last_id: 0.into() }, Unwritten(rx))
+    let space = Arc::new(Semaphore::new(MAX_OUTPUT_BYTES));
+    (Outbox { messages, space, footprint: Footprint::current(), last_id: 0.into() }, Unwritten(rx))
 }
 
 impl Outbox {
@@ -58,9 +66,12 @@ impl Outbox {
     }
 
     async fn queue(&self, packets: Vec<Bytes>, written: Option<oneshot::Sender<()>>) -> Result<()> {
-        let bytes = packets.iter().map(Bytes::len).sum::<usize>().clamp(MIN_MESSAGE_BYTES, MAX_OUTPUT_BYTES);
+        let charge = self.footprint.waiting().of(packets.iter().map(Bytes::len).sum());
+        let bytes = charge.bytes().clamp(MIN_MESSAGE_BYTES, MAX_OUTPUT_BYTES);
         let space = self.space.clone().acquire_many_owned(bytes as u32).await.map_err(|_| Error::disconnected())?;
-        self.messages.send(Box::new(Outgoing { packets, written, _space: space })).map_err(|_| Error::disconnected())
+        self.messages
+            .send(Box::new(Outgoing { packets, written, charge, _space: space }))
+            .map_err(|_| Error::disconnected())
     }
 }
 
@@ -87,7 +98,15 @@ impl Unwritten {
 /// Writes messages, and notifies the senders that wait for that.
 pub async fn write(socket: &Socket, mut batch: Vec<Outgoing>) -> Result<(), Gone> {
     let packets: Vec<Bytes> = batch.iter_mut().flat_map(|message| std::mem::take(&mut message.packets)).collect();
-    socket.write(packets).await?;
+    // The socket counts what it writes.
+    batch.iter_mut().for_each(|message| message.charge.set(0));
+    let mut writing = pin!(socket.write(packets));
+    if let Ok(written) = timeout(STALLED_AFTER, &mut writing).await {
+        written?;
+    } else {
+        let _backlog = Footprint::current().kept().of(BACKLOG_BYTES);
+        writing.await?;
+    }
     for written in batch.into_iter().filter_map(|message| message.written) {
         // The sender may have stopped waiting.
         let _ = written.send(());

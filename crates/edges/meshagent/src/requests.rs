@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use conclave_edge::budget::Charge;
 use futures::FutureExt;
 use serde_json::{Map, Value};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -25,6 +26,9 @@ const REQUEST_CHUNK: &str = "room.tool_call_request_chunk";
 const HOST_RESPONSE: &str = "room.tool_call_response";
 const HOST_CHUNK: &str = "room.tool_call_response_chunk";
 
+/// A request's share of the connection's limits, and of the gateway's memory.
+type Permit = (OwnedSemaphorePermit, Charge);
+
 struct Requests<'a> {
     connection: &'a Arc<Connection>,
     inputs: Inputs,
@@ -33,7 +37,7 @@ struct Requests<'a> {
 }
 
 /// Handles messages until the socket has ended, and then lets the handlers finish.
-pub async fn run(connection: &Arc<Connection>, mut messages: mpsc::Receiver<Box<Assembled>>) {
+pub async fn run(connection: &Arc<Connection>, mut messages: mpsc::Receiver<(Box<Assembled>, Charge)>) {
     let handled = async {
         let space = Arc::new(Semaphore::new(MAX_REQUESTS_BYTES));
         let mut requests = Requests { connection, inputs: Inputs::new(), tasks: JoinSet::new(), space };
@@ -43,7 +47,7 @@ pub async fn run(connection: &Arc<Connection>, mut messages: mpsc::Receiver<Box<
                 Some(_) = requests.tasks.join_next() => {}
                 message = messages.recv() => match message {
                     // Boxed, so that an idle connection does not reserve the memory of this future.
-                    Some(message) => Box::pin(requests.handle(*message)).await,
+                    Some((message, _charge)) => Box::pin(requests.handle(*message)).await,
                     None => break,
                 },
             }
@@ -141,16 +145,17 @@ impl Requests<'_> {
     }
 
     /// Waits for room among the requests in progress, which slows down a client that sends a burst.
-    async fn admit(&self, size_bytes: usize) -> Result<OwnedSemaphorePermit> {
+    async fn admit(&self, size_bytes: usize) -> Result<Permit> {
         let share = size_bytes.clamp(MAX_REQUESTS_BYTES / MAX_REQUESTS, MAX_REQUESTS_BYTES);
         let permit = timeout(ADMISSION_TIMEOUT, self.space.clone().acquire_many_owned(share as u32)).await;
-        permit.ok().and_then(Result::ok).ok_or_else(|| {
+        let with_memory = |permit| (permit, self.connection.footprint.kept().of(size_bytes));
+        permit.ok().and_then(Result::ok).map(with_memory).ok_or_else(|| {
             let limits = format!("{MAX_REQUESTS} requests and {MAX_REQUESTS_BYTES} bytes");
             Error::new(Code::OperationFailed, format!("a connection may have {limits} in progress: wait for answers"))
         })
     }
 
-    fn start(&mut self, call: Call, permit: OwnedSemaphorePermit) {
+    fn start(&mut self, call: Call, permit: Permit) {
         let mut task = dispatch::run(call).map(|()| drop(permit)).boxed();
         // Without `unconstrained`, tokio could make the handler yield before it has taken its place in a lock's queue.
         if unconstrained(&mut task).now_or_never().is_none() {

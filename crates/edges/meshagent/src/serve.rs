@@ -4,6 +4,7 @@
 //! otherwise drops the socket.
 
 use bytes::Bytes;
+use conclave_edge::budget::{Charge, Footprint};
 use conclave_edge::websocket::{PING_INTERVAL, ReadError, Socket, Upgrade};
 use conclave_proto::v1::DetachParticipantRequest;
 use serde_json::json;
@@ -33,7 +34,7 @@ enum End {
 }
 
 /// The channel through which messages reach [`requests::run`].
-type Messages = mpsc::Sender<Box<Assembled>>;
+type Messages = mpsc::Sender<(Box<Assembled>, Charge)>;
 
 pub async fn serve(mut joined: Joined, upgrade: Upgrade, sdk_version: Option<String>) {
     let Joined { connection, unwritten, .. } = &mut joined;
@@ -86,10 +87,17 @@ async fn exchange(socket: &Socket, messages: Messages, unwritten: &mut Unwritten
 
 async fn read(socket: &Socket, messages: Messages) -> End {
     let mut assembler = Assembler::default();
+    let footprint = Footprint::current();
+    let mut incomplete = footprint.waiting();
     while let Ok(slot) = messages.reserve().await {
-        match socket.read().await.map(|packet| assembler.add(&packet)) {
+        let assembled = socket.read().await.map(|packet| assembler.add(&packet));
+        incomplete.set(assembler.buffered_bytes());
+        match assembled {
             Ok(Ok(Assembled::Incomplete)) => {}
-            Ok(Ok(message)) => slot.send(Box::new(message)),
+            Ok(Ok(message)) => {
+                let charge = footprint.kept().of(message.size_bytes());
+                slot.send((Box::new(message), charge));
+            }
             Ok(Err(BrokenFraming(reason))) => return End::Close(CLOSE_PROTOCOL_ERROR, reason.into()),
             Err(ReadError::Text) => return End::Close(CLOSE_NOT_BINARY, "packets must be binary".into()),
             Err(ReadError::TooLarge { size, limit }) => {

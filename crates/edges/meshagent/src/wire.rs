@@ -64,6 +64,11 @@ struct Partial {
 }
 
 impl Assembler {
+    /// Returns the size of the incomplete message.
+    pub fn buffered_bytes(&self) -> usize {
+        self.0.as_ref().map_or(0, |partial| partial.body.len())
+    }
+
     pub fn add(&mut self, mut packet: &[u8]) -> Result<Assembled, BrokenFraming> {
         let short = |_| BrokenFraming("a packet is shorter than its header");
         let id = packet.try_get_u64().map_err(short)?;
@@ -90,6 +95,13 @@ impl Assembler {
         }
         self.0 = Some(partial);
         Ok(Assembled::Incomplete)
+    }
+}
+
+impl Assembled {
+    /// Returns the estimated memory.
+    pub fn size_bytes(&self) -> usize {
+        if let Assembled::Complete(message) = self { message.size_bytes } else { 0 }
     }
 }
 

@@ -36,7 +36,6 @@ use conclave_edge::outgoing::Outgoing;
 use conclave_edge::work::WorkingRooms;
 use conclave_edge::{Body, Edge, HttpService, web};
 use http::Response;
-use tokio::sync::Semaphore;
 
 use endpoint::Kind;
 use exchange::Exchange;
@@ -62,8 +61,6 @@ struct Shared {
     options: Options,
     /// Has no address rule, because the operator chooses the addresses.
     outgoing: Outgoing,
-    /// One permit for each byte of the request bodies in memory.
-    body_space: Arc<Semaphore>,
     ledger: ledger::Ledger,
     working_rooms: WorkingRooms,
 }
@@ -74,15 +71,8 @@ struct Shared {
 /// [`Caller`](conclave_edge::Caller) among the request's extensions.
 pub fn service(edge: Edge, options: Options) -> HttpService {
     let ledger = ledger::Ledger::new(edge.clone(), options.drain + limits::LAST_WRITES);
-    let body_space = Arc::new(Semaphore::new(limits::MAX_BODIES_BYTES));
-    let shared = Shared {
-        edge,
-        options,
-        outgoing: Outgoing::unrestricted(),
-        body_space,
-        ledger,
-        working_rooms: WorkingRooms::default(),
-    };
+    let shared =
+        Shared { edge, options, outgoing: Outgoing::unrestricted(), ledger, working_rooms: WorkingRooms::default() };
     web::service(Router::new().fallback(answer).with_state(Arc::new(shared)))
 }
 

@@ -4,8 +4,6 @@ use std::time::Duration;
 
 /// Maximum size of a request's body, of a WebSocket message, and of one event. Each may hold images.
 pub const MAX_MESSAGE_BYTES: usize = 32 << 20;
-/// Maximum size of all request bodies at one gateway that wait for a provider's response.
-pub const MAX_BODIES_BYTES: usize = 512 << 20;
 /// Maximum size of a JSON answer, which is read whole to count its tokens.
 pub const MAX_ANSWER_BYTES: usize = 64 << 20;
 /// Maximum size of a provider's error.

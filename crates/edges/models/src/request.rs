@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_edge::budget::Footprint;
 use conclave_edge::{Body, web};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Method, Response, StatusCode};
-use http_body::Body as _;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tracing::Instrument;
 
@@ -28,7 +28,6 @@ struct Outbound {
     body: Bytes,
     /// The body with a request for the usage, whose event the client does not expect.
     asking_for_usage: Option<Bytes>,
-    _space: Option<OwnedSemaphorePermit>,
 }
 
 /// The provider's end of an answer.
@@ -40,24 +39,20 @@ struct Relay {
 }
 
 pub async fn relay(exchange: &Arc<Exchange>, method: Method, body: Body) -> Result<Response<Body>, Failure> {
-    let size_bytes = body.size_hint().upper().unwrap_or(u64::MAX).min(MAX_MESSAGE_BYTES as u64);
-    let mut space = exchange.shared.body_space.clone().acquire_many_owned(size_bytes as u32).await.ok();
     let body = web::read_body(body, MAX_MESSAGE_BYTES).await;
     let body = body.map_err(|refusal| Failure::new(refusal.status(), refusal.to_string()))?;
-    // A body of unknown length has reserved the maximum.
-    let used_space = space.as_mut().and_then(|space| space.split(body.len()));
-    drop(space);
     exchange.account.received(body.len());
 
     let (prompt, request) = check(exchange, &body).await?;
     let is_streamed = request.is_set("stream");
     let asking_for_usage =
         Some(request).filter(|_| exchange.endpoint.path == "chat/completions").and_then(ask_for_usage);
+    let asking_for_usage = asking_for_usage.map(|copy| Footprint::current().kept().attach(copy));
     let body = if exchange.endpoint.kind == Kind::Catalog { Bytes::new() } else { body };
     let (client, receiver) = mpsc::channel(1);
     let pieces = Pieces { receiver, _connection: is_streamed.then(|| exchange.connect()).transpose()? };
     let relay = Relay { exchange: exchange.clone(), call: Call::new(exchange, prompt), client, is_streamed };
-    let serving = relay.serve(Outbound { method, body, asking_for_usage, _space: used_space });
+    let serving = relay.serve(Outbound { method, body, asking_for_usage });
     exchange.shared.edge.finish_before_stop(exchange.shared.options.drain + LAST_WRITES, serving.in_current_span());
     if is_streamed { pieces.into_streamed_response().await } else { pieces.into_response().await }
 }

@@ -7,39 +7,41 @@ mod running;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_budget::Held;
 use conclave_calls::ToolCall;
 use conclave_proto::methods::{Kind, Method};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{CallItem, CallToolRequest, CallToolResponse, StreamToolResponse};
 use conclave_telemetry::trace;
-use conclave_types::limits::{CALL_TIMEOUT_RANGE_MS, DEFAULT_CALL_TIMEOUT_MS};
+use conclave_types::limits::{CALL_TIMEOUT_RANGE_MS, DEFAULT_CALL_TIMEOUT_MS, MAX_UNARY_BYTES};
 use http::HeaderMap;
 use prost::Message;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
 use crate::auth::Caller;
+use crate::collect::{MAX_STREAM_REQUEST_BYTES, collect};
 use crate::core::Core;
-use crate::frames::framed;
+use crate::frames::{Run, framed};
+use crate::output::ToClient;
 use crate::reply::{PendingStream, Reply};
 use crate::unary;
-use crate::wire::{self, Part};
+use crate::wire;
 use running::RunningCall;
 
-/// Retry delay suggested to a client whose call was rejected because of overload.
-const OVERLOADED_FOR: Duration = Duration::from_secs(1);
 /// Pause between two states of a watch.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
 
 /// Starts a call. Like a stream, it has its own task, so that slow tools do not use up the limit on unary calls.
 pub fn open(core: &Arc<Core>, caller: Caller, method: &'static Method, headers: HeaderMap, body: Body) -> Reply {
-    if core.streams.len() >= core.options.max_streams {
-        return wire::refused(&ApiError::overloaded(OVERLOADED_FOR).into()).into();
-    }
-    let (parts, response_body) = wire::written();
+    let _place = match core.places.streams.take(&caller) {
+        Ok(place) => place,
+        Err(error) => return wire::refused(&error.into()).into(),
+    };
+    let (parts, response_body) = ToClient::new(&caller);
     let (refuse, refused) = oneshot::channel();
-    let client = Client { parts, refuse: Some(refuse) };
+    let client = Client { parts, refuse: Some(refuse), _place };
     match method.kind {
         Kind::ServiceWatch => core.streams.spawn(Box::pin(watch(core.clone(), caller, method, headers, body, client))),
         Kind::PoolStream => {
@@ -52,8 +54,9 @@ pub fn open(core: &Arc<Core>, caller: Caller, method: &'static Method, headers: 
 
 /// The response to the client. Its headers are sent with the first message.
 pub struct Client {
-    pub parts: mpsc::Sender<Part>,
+    pub parts: ToClient,
     refuse: Option<oneshot::Sender<Status>>,
+    _place: Held,
 }
 
 impl Client {
@@ -63,14 +66,14 @@ impl Client {
 
     async fn send_framed(&mut self, message: bytes::Bytes) -> Result<(), Status> {
         self.refuse = None;
-        self.parts.send(Part::Data(message)).await.map_err(|_| client_gone())
+        self.parts.send(message).await.map_err(|_| client_gone())
     }
 
     pub async fn end(self, status: Status) {
         // Sending fails only if the client has disconnected.
         let _ = match self.refuse {
             Some(refuse) => refuse.send(status).is_ok(),
-            None => self.parts.send(Part::Trailers(wire::trailers(&status))).await.is_ok(),
+            None => self.parts.end(wire::trailers(&status)).await.is_ok(),
         };
     }
 }
@@ -81,7 +84,9 @@ async fn serve(core: Arc<Core>, caller: Caller, method: &Method, headers: Header
     let parts = client.parts.clone();
     let mut running = None;
     let work = async {
-        let (room, call, input) = read_request(method, body).await?;
+        // The request counts until the call ends, as its input may have to be sent again.
+        let request = collect(body, MAX_UNARY_BYTES, &caller.footprint).await?;
+        let (room, call, input) = parse_request(method, &request)?;
         let call = running.insert(RunningCall::start(&core, &caller, &headers, room, call, input)?);
         match method.kind {
             Kind::CallStream => send_all(call, &mut client, core.options.max_stream_idle).await,
@@ -125,7 +130,7 @@ async fn watch(core: Arc<Core>, caller: Caller, method: &Method, headers: Header
 }
 
 async fn send_states(call: &unary::Call<'_>, method: &Method, body: Body, client: &mut Client) -> Result<(), Status> {
-    let request = unary::collect(body).await?;
+    let request = collect(body, MAX_STREAM_REQUEST_BYTES, &call.caller.footprint).await?;
     loop {
         let state = crate::services::answer(call, method, request.clone()).await?;
         client.send_framed(state).await?;
@@ -160,8 +165,8 @@ async fn send_all(call: &mut RunningCall, client: &mut Client, max_idle: Duratio
 }
 
 /// Returns the room, the call and its input. The requests of both methods have the same fields.
-async fn read_request(method: &Method, body: Body) -> Result<(String, ToolCall, CallItem), Status> {
-    let request = CallToolRequest::decode(unary::collect(body).await?.single());
+fn parse_request(method: &Method, request: &Run) -> Result<(String, ToolCall, CallItem), Status> {
+    let request = CallToolRequest::decode(request.single());
     let CallToolRequest { parent, toolkit, tool, provider, input, metadata, timeout, wait } =
         request.map_err(|_| unary::malformed("the request is not a call of a tool"))?;
     // A negative duration is refused like one that is too long.

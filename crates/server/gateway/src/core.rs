@@ -3,9 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_admission::{Admission, Places};
+use conclave_admission::Admission;
+use conclave_budget::Memory;
 use conclave_telemetry::instruments::GatewayInstruments;
-use conclave_telemetry::metrics::{CLOCK_OFFSET, RETAINED, SESSIONS, SOCKETS, STREAMS, STREAMS_SHARING};
+use conclave_telemetry::metrics::{
+    CLOCK_OFFSET, RETAINED, RETAINED_CUTS, RETAINED_LIMIT, SESSIONS, SOCKETS, STREAMS, STREAMS_SHARING,
+};
 use conclave_telemetry::{Figures, Source, process};
 use conclave_types::Clock;
 use tokio::sync::Semaphore;
@@ -18,8 +21,9 @@ use crate::clock_offset::ClockOffset;
 use crate::jitter::Jitter;
 use crate::levels::Levels;
 use crate::metering::Metering;
+use crate::outages::Outages;
+use crate::places::Places;
 use crate::pool::Pool;
-use crate::retained::ResendMemoryBudget;
 use crate::routing::Router;
 use crate::services::Services;
 use crate::stream::Audiences;
@@ -35,18 +39,20 @@ pub struct Core {
     pub clock: Arc<dyn Clock>,
     pub clock_offset: ClockOffset,
     pub router: Router,
+    pub outages: Outages,
     pub levels: Arc<Levels>,
     pub pool: Pool,
+    /// Carries the large unary requests and answers, so that no small one waits behind them.
+    pub bulk_pool: Pool,
     /// Carries the server streams, so that no reply waits behind their events.
     pub stream_pool: Pool,
     pub audiences: Audiences,
     pub admission: Arc<Admission>,
-    /// Shares `max_calls` among the projects.
-    pub call_places: Places,
+    pub places: Places,
     pub services: Services,
     pub metering: Metering,
     pub retries: TpsBudget,
-    pub retained: Arc<ResendMemoryBudget>,
+    pub memory: Memory,
     pub instruments: Arc<GatewayInstruments>,
     pub jitter: Jitter,
     /// Cancelling this token ends all sessions and streams.
@@ -69,17 +75,19 @@ impl Core {
     pub fn new(options: GatewayOptions, clock: Arc<dyn Clock>) -> Arc<Self> {
         Arc::new(Core {
             router: Router::new(clock.clone()),
+            outages: Outages::default(),
             clock_offset: ClockOffset::default(),
             levels: Arc::default(),
             services: Services::default(),
             metering: Metering::default(),
             admission: Arc::default(),
-            call_places: Places::new(options.max_calls),
+            places: Places::new(&options),
             pool: Pool::new(options.network.clone()),
-            stream_pool: Pool::for_streams(options.network.clone()),
+            bulk_pool: Pool::new(options.network.clone()),
+            stream_pool: Pool::new(options.network.clone()),
             audiences: Audiences::default(),
             retries: TpsBudget::new(RETRY_WINDOW, RETRIES_PER_SECOND, RETRIED_SHARE),
-            retained: ResendMemoryBudget::new(options.retained_bytes),
+            memory: Memory::new(options.memory_bytes),
             instruments: Arc::default(),
             jitter: Jitter::new(options.seed),
             closing: CancellationToken::new(),
@@ -100,7 +108,9 @@ impl Source for Core {
         figures.set(&STREAMS, self.streams.len() as u64);
         figures.set(&STREAMS_SHARING, self.audiences.count_sharing() as u64);
         figures.set(&SOCKETS, self.sockets.len() as u64);
-        figures.set(&RETAINED, self.retained.used_bytes() as u64);
+        figures.set(&RETAINED, self.memory.budget().used() as u64);
+        figures.set(&RETAINED_LIMIT, self.memory.budget().limit() as u64);
+        figures.set(&RETAINED_CUTS, self.memory.cuts());
         if let Some(ahead_ms) = self.clock_offset.ahead_ms() {
             figures.set_milliseconds(&CLOCK_OFFSET, ahead_ms);
         }

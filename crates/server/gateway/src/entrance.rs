@@ -8,10 +8,15 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use conclave_auth::AccessibleRooms;
+use conclave_budget::{Footprint, Held};
+use conclave_network::Peer;
 use conclave_proto::limits;
 use conclave_proto::methods::{Kind, Method};
 use conclave_proto::status::ApiError;
+use conclave_proto::v1::ErrorReason;
 use conclave_telemetry::{Figures, page, trace};
+use conclave_types::limits::MAX_UNARY_BYTES;
+use futures::TryFutureExt;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, Version};
 use http_body_util::{BodyStream, StreamBody};
@@ -23,18 +28,22 @@ use tower::{Service, ServiceBuilder, ServiceExt, service_fn};
 use tower_http::cors::{AllowHeaders, Any, CorsLayer};
 use tracing::Instrument;
 
+use crate::admission::may_wait;
 use crate::auth::{Admit, Authority, Caller};
+use crate::collect::collect;
 use crate::core::Core;
 use crate::files::FileMethod;
 use crate::frames::{Run, framed};
 use crate::inflate::{Messages, inflate};
 use crate::list_rooms::list_rooms;
 use crate::mounts::{HttpService, Mounts};
+use crate::output::count_response;
+use crate::places::CALL_RETRY_DELAY;
 use crate::reply::Reply;
 use crate::session;
 use crate::socket_calls;
 use crate::stream;
-use crate::unary::{Call, collect};
+use crate::unary::Call;
 use crate::{projects, websocket, wire};
 
 type Handled = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
@@ -48,14 +57,14 @@ const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 /// Time for which the gateway waits for a call's request body without watching whether the call's credential expires or
 /// is revoked. Most bodies arrive within this time, so most calls avoid the cost of watching.
 const LATE_BODY: Duration = Duration::from_millis(100);
-/// Retry delay suggested to a caller that was rejected because of overload.
-const OVERLOADED_FOR: Duration = Duration::from_millis(250);
 
 /// The gateway's HTTP service. It serves:
 /// - `conclave.v1` over gRPC, gRPC-Web and WebSockets, with load shedding and authentication;
 /// - other HTTP services that are mounted under their own paths, and have their own limits and authentication;
 /// - Yjs editors over WebSockets, which have their own limits;
 /// - health checks and reflection, without load shedding, so that an overloaded gateway still reports that it is alive.
+///
+/// Every request gets a [`Footprint`] here, in which its memory counts.
 #[derive(Clone)]
 pub struct Entrance {
     core: Arc<Core>,
@@ -98,6 +107,15 @@ impl Service<Request<Body>> for Entrance {
     }
 
     fn call(&mut self, request: Request<Body>) -> Handled {
+        let peer = Peer::current();
+        let footprint = Footprint::new(&self.core.memory, peer.forwarded_for.or(peer.address));
+        let answer = footprint.clone().enter(|| self.route(request));
+        Box::pin(footprint.clone().scope(answer).map_ok(|response| count_response(response, footprint)))
+    }
+}
+
+impl Entrance {
+    fn route(&self, request: Request<Body>) -> Handled {
         if let Some(mounted) = self.mounts.find_by_host(&request) {
             Box::pin(mounted.clone().oneshot(request))
         } else if request.uri().path().starts_with("/conclave.v1.") {
@@ -123,7 +141,6 @@ impl Service<Request<Body>> for Entrance {
 
 /// Returns the service for `conclave.v1` over gRPC, with load shedding and authentication.
 pub fn guarded_api(core: &Arc<Core>, authority: &Arc<Authority>) -> HttpService {
-    let max_calls = core.options.max_calls;
     let (called, admitting) = ((core.clone(), authority.clone()), authority.clone());
     let calls = service_fn(move |request| {
         let (core, authority) = called.clone();
@@ -134,10 +151,8 @@ pub fn guarded_api(core: &Arc<Core>, authority: &Arc<Authority>) -> HttpService 
         // instead of queueing until its caller times out.
         .load_shed()
         // The time spent verifying a call's token already counts towards the concurrency limit. A session or server
-        // stream stops counting once the gateway has spawned its task. `max_sessions` and `max_streams` limit how
-        // many sessions and streams stay open.
-        // The handler enforces `max_calls` itself. The second half is for projects that have less than their share.
-        .concurrency_limit(2 * max_calls)
+        // stream stops counting once the gateway has spawned its task. The handler enforces the limits of each caller.
+        .concurrency_limit(core.places.max_unverified_calls())
         // Authentication is the last layer before the handler, so the handler receives only calls with a verified
         // token.
         .layer_fn(move |inner| Admit::new(admitting.clone(), inner))
@@ -164,14 +179,15 @@ async fn handle(core: Arc<Core>, authority: &Arc<Authority>, request: Request<Bo
     if let Err(error) = caller.identity().check_may_call(method).and_then(|()| core.levels.check(method)) {
         return wire::refused(&error.into()).into();
     }
-    // A call with system claims may be part of another call, which already has one of the project's places.
-    let place = core.call_places.take(caller.project());
-    if place.is_none() && caller.claims.rooms != AccessibleRooms::System {
-        core.admission.refused.add(1);
-        return wire::refused(&ApiError::overloaded(OVERLOADED_FOR).into()).into();
-    }
+    let place = match core.places.calls.take(&caller).and_then(|place| check_memory(&caller, method).map(|()| place)) {
+        Ok(place) => place,
+        Err(error) => {
+            core.admission.refused.add(1);
+            return wire::refused(&error.into()).into();
+        }
+    };
     let messages = if method.kind == Kind::Session { Messages::Many } else { Messages::One };
-    let body = inflate(&parts.headers, body, messages);
+    let body = inflate(&parts.headers, body, messages, &caller.footprint);
     wire::join_tracestate(&mut parts.headers);
     match method.kind {
         Kind::Session => return session::connect(&core, Some(authority.clone()), caller, &parts.headers, body).into(),
@@ -187,7 +203,7 @@ async fn handle(core: Arc<Core>, authority: &Arc<Authority>, request: Request<Bo
     trace::inject(&span, &mut parts.headers);
     let call = Call::new(&core, &caller, path, &parts.headers);
     let began = core.clock.monotonic();
-    let answer = answer(authority, &call, method, body).instrument(span.clone()).await;
+    let answer = answer(authority, &call, method, body, place).instrument(span.clone()).await;
     let code = answer.as_ref().map_or_else(|status| status.code() as i32, |_| 0);
     trace::ended(&span, code);
     if is_measured {
@@ -196,7 +212,25 @@ async fn handle(core: Arc<Core>, authority: &Arc<Authority>, request: Request<Bo
     answer.unwrap_or_else(|status| wire::refused(&status)).into()
 }
 
-async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, body: Body) -> Result<Response<Body>, Status> {
+/// Refuses a call that asks for data while its caller holds more than its share of the memory.
+fn check_memory(caller: &Caller, method: &Method) -> Result<(), ApiError> {
+    let asks_for_data = matches!(
+        method.kind,
+        Kind::Read | Kind::Receive | Kind::Session | Kind::Stream | Kind::Call | Kind::CallStream | Kind::PoolStream
+    );
+    if !asks_for_data || caller.is_continuation || caller.claims.rooms == AccessibleRooms::System {
+        return Ok(());
+    }
+    caller.footprint.check(0).map_err(ApiError::memory_used)
+}
+
+async fn answer(
+    authority: &Authority,
+    call: &Call<'_>,
+    method: &Method,
+    body: Body,
+    place: Held,
+) -> Result<Response<Body>, Status> {
     // Fail the call if the credential expires or is revoked before the body has arrived. The credential was verified
     // when the headers arrived, and a client can delay the body indefinitely.
     let end_of_access = async {
@@ -205,8 +239,14 @@ async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, body: B
     };
     let request = tokio::select! {
         biased;
-        request = collect(body) => request?,
+        request = collect(body, MAX_UNARY_BYTES, &call.caller.footprint) => request?,
         error = end_of_access => return Err(error.into()),
+    };
+    let _place = if may_wait(method, request.single()) {
+        drop(place);
+        call.core.places.waiting_calls.take(call.caller).inspect_err(|_| call.core.admission.refused.add(1))?
+    } else {
+        place
     };
     let answer = std::pin::pin!(dispatch(authority, call, method, request.clone()));
     call.core.metering.unary(call.caller, method, &request, answer).await
@@ -291,7 +331,8 @@ fn with_grpc_web_and_cors(
 /// Converts an error from the middleware, such as load shedding, into a gRPC response.
 fn middleware_error_response(error: tower::BoxError) -> Response<Body> {
     if error.is::<tower::load_shed::error::Overloaded>() {
-        return wire::refused(&ApiError::overloaded(OVERLOADED_FOR).into());
+        let error = ApiError::new(ErrorReason::Overloaded, "the gateway has as many calls as it takes: try again");
+        return wire::refused(&error.retry_after(CALL_RETRY_DELAY).into());
     }
     tracing::error!(%error, "gateway middleware failed");
     wire::refused(&ApiError::internal("entrance").into())

@@ -7,9 +7,12 @@
 use std::ops::Range;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use conclave_budget::Charge;
 
 /// Bytes before each message: compression flag, big-endian length.
 pub const PREFIX_BYTES: usize = 5;
+/// Size of the messages from which a deframer does not keep the buffer in which it has joined them.
+const KEPT_BUFFER_BYTES: usize = 16 << 10;
 
 /// The reason why a body could not be split into gRPC messages.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,12 +31,23 @@ pub struct Deframer {
     /// The buffered start of an incomplete message.
     carry: BytesMut,
     limit: usize,
+    charge: Option<Charge>,
 }
 
 impl Deframer {
     /// Creates a deframer. `limit` is the maximum message size in bytes, excluding the prefix.
     pub fn new(limit: usize) -> Self {
-        Deframer { carry: BytesMut::new(), limit }
+        Deframer { carry: BytesMut::new(), limit, charge: None }
+    }
+
+    /// Makes the start of an incomplete message count in `charge`.
+    pub fn counted(self, charge: Charge) -> Self {
+        Deframer { charge: Some(charge), ..self }
+    }
+
+    /// Returns the whole size of the incomplete message, as far as it is known.
+    pub fn announced_bytes(&self) -> usize {
+        if self.carry.len() < PREFIX_BYTES { self.carry.len() } else { PREFIX_BYTES + message_length(&self.carry) }
     }
 
     /// Consumes a chunk and returns the completed messages. Buffers the remainder until the next chunk.
@@ -41,12 +55,12 @@ impl Deframer {
         if self.carry.is_empty() {
             let whole = complete_messages_len(&chunk, self.limit)?;
             let run = chunk.split_to(whole);
-            self.carry.put_slice(&chunk);
+            self.buffer(&chunk);
             return Ok(Run(run));
         }
-        self.carry.put_slice(&chunk);
+        self.buffer(&chunk);
         let whole = complete_messages_len(&self.carry, self.limit)?;
-        Ok(Run(self.carry.split_to(whole).freeze()))
+        Ok(self.take_buffered(whole))
     }
 
     /// Like [`push`](Self::push), but avoids copying the messages that lie entirely within `chunk`. Returns two batches
@@ -64,7 +78,7 @@ impl Deframer {
             if complete_messages_len(&self.carry, self.limit)? == 0 {
                 return Ok([begun, Run::default()]);
             }
-            begun = Run(self.carry.split().freeze());
+            begun = self.take_buffered(self.carry.len());
         }
         Ok([begun, self.push(chunk)?])
     }
@@ -72,7 +86,25 @@ impl Deframer {
     /// Moves bytes from the chunk to the buffer until the buffer has `until` bytes or the chunk is empty.
     fn fill_partial_message_buffer(&mut self, until: usize, chunk: &mut Bytes) {
         let missing = until.saturating_sub(self.carry.len()).min(chunk.len());
-        self.carry.put_slice(&chunk.split_to(missing));
+        self.buffer(&chunk.split_to(missing));
+    }
+
+    fn buffer(&mut self, bytes: &[u8]) {
+        self.carry.put_slice(bytes);
+        self.charge.iter_mut().for_each(|charge| charge.set(self.carry.len()));
+    }
+
+    fn take_buffered(&mut self, bytes: usize) -> Run {
+        if bytes == 0 {
+            return Run::default();
+        }
+        let run = Run(self.carry.split_to(bytes).freeze());
+        if bytes >= KEPT_BUFFER_BYTES {
+            // An idle stream must not keep the memory of its largest message.
+            self.carry = BytesMut::from(&self.carry[..]);
+        }
+        self.charge.iter_mut().for_each(|charge| charge.set(self.carry.len()));
+        run
     }
 
     /// Checks that the body did not end inside a message.
@@ -89,6 +121,11 @@ impl Run {
     /// Returns a run of one encoded message.
     pub fn of_message(message: &[u8]) -> Run {
         Run(prefixed(message))
+    }
+
+    /// Makes the messages count in `charge` until they are dropped.
+    pub fn counted(self, charge: Charge) -> Run {
+        Run(charge.attach(self.0))
     }
 
     /// Returns all messages with their prefixes.

@@ -73,7 +73,8 @@ impl Gateway {
     /// Passes requests for the path `prefix`, and for all paths below it, to `service`. `prefix` starts with a slash
     /// and does not end with one. The service sees the whole path. If several prefixes match, the longest wins.
     ///
-    /// The gateway neither authenticates nor limits these requests. If a client disconnects, the gateway drops the
+    /// The gateway authenticates none of these requests, and counts only their responses in their
+    /// [footprints](conclave_budget::Footprint). If a client disconnects, the gateway drops the
     /// service's future or response body. When the gateway stops, the service should end its open responses.
     pub fn mount(&mut self, prefix: &'static str, service: HttpService) {
         self.mounts.add(prefix, service);
@@ -124,6 +125,11 @@ impl Gateway {
     /// credential as usual.
     pub fn api(&self) -> HttpService {
         self.api.clone()
+    }
+
+    /// Returns the gateway's memory, which the caches of mounted services must share.
+    pub fn memory(&self) -> conclave_budget::Memory {
+        self.core.memory.clone()
     }
 
     /// Returns a tracker of work for which a stopping gateway waits. Such work must limit its own time.
@@ -198,6 +204,7 @@ impl Gateway {
             () = server => {}
             () = closing => {}
             () = authority.poll_for_revoked_room_keys() => {}
+            never = core.memory.keep_room() => match never {},
             () = clock_offset::keep_measuring(&core, &authority) => {}
             ((), ()) = join(following, report_ready_once_shard_map_arrives(&core, &health)) => {}
         }
@@ -248,6 +255,7 @@ async fn follow(
         }
         if let Some(table) = &*table.borrow_and_update() {
             core.levels.update(table, &hints);
+            core.outages.update(table.shard_count(), &hints);
             core.router.replace_map(ShardMap::from(&**table));
         }
         // Pass all known shard leaders to the router, not only the changed ones. An earlier iteration may have skipped

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use conclave_network::{Connection, Dial, Dialing, HTTP2_FRAME_BYTES, Network, Peer};
 use http::Request;
 use hyper::server::conn::http2::Builder;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
@@ -17,6 +17,7 @@ use tower::ServiceExt;
 
 use crate::entrance::Entrance;
 use crate::pool::STREAM_WINDOW_BYTES;
+use crate::server::CuttableStreams;
 
 /// Number of connections that can wait to be accepted. A further dial waits until the gateway accepts one.
 const BACKLOG: usize = 16;
@@ -88,8 +89,8 @@ impl Dial for Dialer {
 /// Returns HTTP/2 settings without pings, and without limits on the numbers of open and of cancelled calls. A service
 /// that runs inside the gateway sends the calls of all its clients over one connection. A limit for that connection
 /// would let some clients block all others. The gateway's own limits on calls, streams and sessions still apply.
-fn builder() -> Builder<TokioExecutor> {
-    let mut builder = Builder::new(TokioExecutor::new());
+fn builder() -> Builder<CuttableStreams> {
+    let mut builder = Builder::new(CuttableStreams);
     builder
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)

@@ -9,6 +9,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::{BufMut, Bytes, BytesMut};
+use conclave_budget::{Charge, Footprint};
+use conclave_proto::status::ApiError;
 use conclave_types::limits::MAX_UNARY_BYTES;
 use flate2::bufread::GzDecoder;
 use http::{HeaderMap, HeaderName};
@@ -36,11 +38,11 @@ pub enum Messages {
 
 /// Returns the body with all messages uncompressed. A body may mix compressed and uncompressed messages, because gRPC
 /// clients do not compress small ones.
-pub fn inflate(headers: &HeaderMap, body: Body, messages: Messages) -> Body {
+pub fn inflate(headers: &HeaderMap, body: Body, messages: Messages, footprint: &Footprint) -> Body {
     match headers.get(GRPC_ENCODING) {
         Some(encoding) if encoding == "gzip" => {
             let received = BytesMut::with_capacity(PREFIX_BYTES);
-            Body::new(DecompressingBody { body: body.fuse(), received, messages })
+            Body::new(DecompressingBody { body: body.fuse(), received, charge: footprint.waiting(), messages })
         }
         _ => body,
     }
@@ -52,6 +54,7 @@ struct DecompressingBody {
     body: Fuse<Body>,
     /// Bytes that were read from `body` and have not been passed on yet.
     received: BytesMut,
+    charge: Charge,
     messages: Messages,
 }
 
@@ -72,9 +75,18 @@ impl http_body::Body for DecompressingBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         loop {
+            let buffered_bytes = self.received.len();
+            if let Err(holder) = self.charge.try_set(buffered_bytes) {
+                return Poll::Ready(Some(Err(ApiError::memory_used(holder).into())));
+            }
             if self.may_decompress_now()
                 && let Some(message) = next_message(&mut self.received)
             {
+                if self.received.is_empty() {
+                    // An idle session must not keep the memory of its largest frame.
+                    self.received = BytesMut::new();
+                    self.charge.set(0);
+                }
                 return Poll::Ready(Some(Ok(Frame::data(message))));
             }
             match ready!(Pin::new(&mut self.body).poll_frame(context)) {
@@ -170,7 +182,12 @@ mod tests {
     async fn read(body: &[u8], size: usize, messages: Messages) -> Result<Vec<Vec<u8>>, FrameError> {
         let chunks: Vec<_> =
             body.chunks(size).map(|chunk| Ok::<_, Status>(Frame::data(Bytes::copy_from_slice(chunk)))).collect();
-        let mut body = inflate(&gzip(), Body::new(StreamBody::new(futures::stream::iter(chunks))), messages);
+        let mut body = inflate(
+            &gzip(),
+            Body::new(StreamBody::new(futures::stream::iter(chunks))),
+            messages,
+            &Footprint::default(),
+        );
         let mut deframer = Deframer::new(MAX_UNARY_BYTES);
         let mut payloads = Vec::new();
         while let wire::Read::Data(bytes) = wire::read(&mut body).await {
@@ -216,7 +233,7 @@ mod tests {
     #[tokio::test]
     async fn unary_request_is_not_decompressed_until_the_client_ends_it() {
         let (client, body) = wire::written();
-        let mut body = inflate(&gzip(), body, Messages::One);
+        let mut body = inflate(&gzip(), body, Messages::One, &Footprint::default());
         client.send(Part::Data(compressed(b"text").into())).await.unwrap();
         assert!(wire::read(&mut body).now_or_never().is_none());
         client.send(Part::End).await.unwrap();

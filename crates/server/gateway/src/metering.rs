@@ -183,6 +183,10 @@ impl SessionMeter {
         run
     }
 
+    pub fn delayed_bytes(&self) -> usize {
+        self.delayed.as_ref().map_or(0, |(_, run)| run.bytes().len())
+    }
+
     /// Waits for the delayed frames, if there are any. They come before all unread frames. Cancel-safe.
     pub async fn take_delayed(&mut self) -> Option<Run> {
         sleep_until(self.delayed.as_ref()?.0).await;

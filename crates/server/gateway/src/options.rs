@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use conclave_network::Network;
 
-/// See [`GatewayOptions::retained_bytes`].
-const RETAINED_BYTES: usize = 64 << 20;
-
+/// The limits on calls, sessions and streams are those of one participant. Others may add 60%, by the rules of
+/// [`conclave_budget`]. Beyond its share, a caller gets OVERLOADED.
 #[derive(Debug, Clone)]
 pub struct GatewayOptions {
-    /// Maximum number of concurrent unary calls. Further calls fail with OVERLOADED, except those of a project with
-    /// less than an equal share, which may fill as many places again. Default 4,096.
+    /// Maximum number of concurrent unary calls. Default 4,096.
     pub max_calls: usize,
-    /// Maximum number of concurrent sessions. Further sessions fail with OVERLOADED. Default 50,000.
+    /// Maximum number of unary calls that wait for another client, such as `ReceiveItems`. Default 4,096.
+    pub max_waiting_calls: usize,
+    /// Maximum number of concurrent sessions. Default 50,000.
     pub max_sessions: usize,
-    /// Maximum number of open server streams. Further streams fail with OVERLOADED. Default 50,000.
+    /// Maximum number of open server streams. Default 50,000.
     pub max_streams: usize,
     /// Age at which the gateway sends HTTP/2 GOAWAY on a connection, to make the client reconnect. Each connection's
     /// limit is lowered at random by up to 10%. Open calls and streams continue.
@@ -29,14 +29,8 @@ pub struct GatewayOptions {
     /// Idle time after which a server stream gets an empty batch. Proxies close idle streams: Envoy after 5 minutes,
     /// AWS's load balancer after 60 s, and not all of them count HTTP/2 pings. Default 45 s.
     pub max_stream_idle: Duration,
-    /// Total bytes of client requests that the gateway may keep in order to resend them after a host failure. Above the
-    /// limit, the gateway stops reading from sessions that have unanswered requests.
-    ///
-    /// Requests that stay active after their reply may use at most half of the limit. These requests open a
-    /// subscription or a server stream, or attach a participant. If a subscription's request does not fit, the
-    /// subscription still runs, but ends with an error when its host fails. If a server stream's request does not fit,
-    /// the stream fails with OVERLOADED. Default 64 MiB.
-    pub retained_bytes: usize,
+    /// Memory for the requests, the waiting output and the caches of all protocols. Default 256 MiB.
+    pub memory_bytes: usize,
     /// Time that a WebSocket may stay open without a valid token. A web page may open the socket long before it opens a
     /// document, and may first have to fetch the token from another server. Default 60 s, as in the Hocuspocus server.
     pub first_token_within: Duration,
@@ -65,12 +59,13 @@ impl Default for GatewayOptions {
     fn default() -> Self {
         GatewayOptions {
             max_calls: 4_096,
+            max_waiting_calls: 4_096,
             max_sessions: 50_000,
             max_streams: 50_000,
             max_connection_age: Duration::from_secs(10 * 60),
             max_connection_idle: Duration::from_secs(620),
             max_stream_idle: Duration::from_secs(45),
-            retained_bytes: RETAINED_BYTES,
+            memory_bytes: 256 << 20,
             first_token_within: Duration::from_secs(60),
             min_socket_age: Duration::from_secs(5),
             token_audience: None,

@@ -23,10 +23,9 @@ const CONNECTIONS_PER_HOST: usize = 4;
 /// HTTP/2 flow-control window of one stream. Limits how much of a host's response the gateway buffers for a client that
 /// has stopped reading.
 pub const STREAM_WINDOW_BYTES: u32 = 256 << 10;
-pub const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
-/// The largest window of HTTP/2. With less, the streams of a few clients that have stopped reading would fill it, and
-/// stop all other streams of their connection.
-const STREAMS_CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
+/// The largest window of HTTP/2. With less, the streams and sessions of a few clients that have stopped reading would
+/// fill it, and stop all other calls of their connection.
+const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,7 +37,6 @@ const MAX_HOSTS: usize = 1_024;
 #[derive(Debug)]
 pub struct Pool {
     network: Network,
-    connection_window_bytes: u32,
     hosts: Mutex<HashMap<Arc<str>, Arc<HostConnections>>>,
 }
 
@@ -71,11 +69,7 @@ pub type Opened = (http::Response<Body>, OpenStreamGuard);
 
 impl Pool {
     pub fn new(network: Network) -> Self {
-        Pool { network, connection_window_bytes: CONNECTION_WINDOW_BYTES, hosts: Mutex::default() }
-    }
-
-    pub fn for_streams(network: Network) -> Self {
-        Pool { connection_window_bytes: STREAMS_CONNECTION_WINDOW_BYTES, ..Pool::new(network) }
+        Pool { network, hosts: Mutex::default() }
     }
 
     /// Sends one request to a host (`host:port`) and waits for the response headers.
@@ -102,11 +96,11 @@ impl Pool {
 }
 
 impl HostConnections {
-    fn new(address: &Arc<str>, Pool { network, connection_window_bytes, .. }: &Pool) -> Option<Self> {
+    fn new(address: &Arc<str>, Pool { network, .. }: &Pool) -> Option<Self> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .ok()?
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(*connection_window_bytes)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_frame_size(HTTP2_FRAME_BYTES)
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_TIMEOUT)

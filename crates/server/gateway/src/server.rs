@@ -10,11 +10,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use conclave_budget::cuttable;
 use conclave_network::{HTTP2_FRAME_BYTES, Incoming, Peer};
 use futures::StreamExt;
 use http::header::USER_AGENT;
 use http::{HeaderMap, Request, Response};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use tokio_util::io::InspectReader;
@@ -24,12 +25,18 @@ use tonic::body::Body;
 use tower::{Service, ServiceExt};
 
 use self::lenient::LenientQueries;
+pub use self::unread::discard;
 use self::unread::discard_if_unread;
-use crate::pool::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
+use crate::pool::STREAM_WINDOW_BYTES;
 
 /// Maximum number of concurrent HTTP/2 streams per client connection, shared by sessions, server streams and waiting
 /// receives.
 const MAX_STREAMS: u32 = 4_096;
+/// Limits the unread input of all streams of one HTTP/2 connection.
+const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
+/// Maximum size of the read buffer and of the write buffer of an HTTP/1 connection, and so of a request's head. No
+/// budget counts the read buffer.
+const HTTP1_BUFFER_BYTES: usize = 128 << 10;
 /// Timeout for a connection's first bytes, and for the headers of an HTTP/1 request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Length of the HTTP/2 connection preface. The server closes a connection that has not sent this many bytes within
@@ -96,7 +103,7 @@ pub async fn serve<S>(
         let mut served = Box::pin(served.into_owned());
         let closing = closing.clone();
         let max_age = max_age();
-        connections.spawn(async move {
+        connections.spawn(cuttable(async move {
             let served = async {
                 tokio::select! {
                     served = served.as_mut() => return served,
@@ -113,7 +120,7 @@ pub async fn serve<S>(
                 },
                 () = silence(&heard) => tracing::debug!("connection sent no request in time"),
             }
-        });
+        }));
     }
     drop(incoming);
     closing.cancel();
@@ -150,8 +157,18 @@ async fn silence(heard: &AtomicUsize) {
     }
 }
 
-fn builder(max_idle: Duration) -> Builder<TokioExecutor> {
-    let mut builder = Builder::new(TokioExecutor::new());
+/// Runs each HTTP/2 stream in a task that is dropped when its request is cut, which resets only that stream.
+#[derive(Clone)]
+pub struct CuttableStreams;
+
+impl<F: Future + Send + 'static> hyper::rt::Executor<F> for CuttableStreams {
+    fn execute(&self, stream: F) {
+        tokio::spawn(cuttable(stream));
+    }
+}
+
+fn builder(max_idle: Duration) -> Builder<CuttableStreams> {
+    let mut builder = Builder::new(CuttableStreams);
     builder
         .http2()
         .timer(TokioTimer::new())
@@ -159,10 +176,12 @@ fn builder(max_idle: Duration) -> Builder<TokioExecutor> {
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(HTTP2_FRAME_BYTES)
         .max_concurrent_streams(MAX_STREAMS)
+        // All calls of a connection may reach their deadline while this process is paused.
+        .max_pending_accept_reset_streams(MAX_STREAMS as usize)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT);
     // This timer starts before the first byte of a request. `LenientQueries` limits the time from that byte on.
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(max_idle);
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(max_idle).max_buf_size(HTTP1_BUFFER_BYTES);
     builder
 }
 
@@ -172,6 +191,7 @@ mod tests {
     use http::StatusCode;
     use http_body_util::BodyExt;
     use hyper::client::conn::http2;
+    use hyper_util::rt::TokioExecutor;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
     use tokio::task::JoinHandle;
     use tokio::time::{Instant, sleep, timeout};

@@ -34,6 +34,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_admission::{Flow, SessionTickets};
+use conclave_budget::{Charge, Footprint, Held};
 use conclave_proto::envelope::{ClientEnvelope, peek_resource_name};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{GoAway, Hello, ServerFrame, server_frame};
@@ -41,18 +42,20 @@ use conclave_telemetry::instruments::GatewayInstruments;
 use conclave_types::limits::MAX_FRAME_BYTES;
 use http::HeaderMap;
 use prost::Message;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tonic::body::Body;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
 use crate::auth::{Authority, Caller};
+use crate::collect::MAX_STREAM_REQUEST_BYTES;
 use crate::core::Core;
 use crate::frames::{Deframer, Run, framed};
 use crate::levels::Levels;
 use crate::metering::SessionMeter;
+use crate::output::ToClient;
 use crate::unary;
-use crate::wire::{self, Onward, Part, Read};
+use crate::wire::{self, Onward, Read};
 
 pub use attach::MAX_HOST_FRAME_BYTES;
 
@@ -81,19 +84,22 @@ pub fn connect(
     headers: &HeaderMap,
     body: Body,
 ) -> http::Response<Body> {
-    if core.sessions.len() >= core.options.max_sessions {
-        return wire::refused(&ApiError::overloaded(Duration::from_secs(1)).into());
-    }
-    let (to_client, response_body) = wire::written();
+    let _place = match core.places.sessions.take(&caller) {
+        Ok(place) => place,
+        Err(error) => return wire::refused(&error.into()),
+    };
+    let (to_client, response_body) = ToClient::new(&caller);
     let onward = caller.onward(headers);
     let client = Client {
         body,
-        deframer: Deframer::new(MAX_FRAME_BYTES),
+        deframer: Deframer::new(MAX_FRAME_BYTES).counted(caller.footprint.waiting()),
         rest: Run::default(),
         meter: SessionMeter::default(),
         open: true,
         new_token: watch::Sender::default(),
+        unforwarded: caller.footprint.kept(),
         to_client,
+        _place,
     };
     core.sessions.spawn(serve(core.clone(), authority, caller, onward, client));
     wire::response(response_body)
@@ -110,7 +116,10 @@ struct Client {
     /// True until the client closes its side of the stream.
     open: bool,
     new_token: watch::Sender<String>,
-    to_client: mpsc::Sender<Part>,
+    /// Counts `rest`, and the frames that `meter` delays.
+    unforwarded: Charge,
+    to_client: ToClient,
+    _place: Held,
 }
 
 impl Client {
@@ -207,19 +216,17 @@ async fn serve(core: Arc<Core>, authority: Option<Arc<Authority>>, caller: Calle
     if let End::Status(status) = &end {
         client.meter.end(status);
     }
-    let parts = match end {
+    // Sending fails only if the client has disconnected.
+    let status = match end {
         End::ClientGone => return,
-        End::Status(status) => vec![trailers_with_resume_token(status, token)],
+        End::Status(status) => status,
         End::Closing => {
             let wait = core.jitter.random_duration_in_ms_range(RECONNECT_DELAY_MS);
-            vec![Part::Data(go_away_frame(wait)), trailers_with_resume_token(ApiError::draining().into(), token)]
+            let _ = client.to_client.send(go_away_frame(wait)).await;
+            ApiError::draining().into()
         }
     };
-    for part in parts {
-        if client.to_client.send(part).await.is_err() {
-            return;
-        }
-    }
+    let _ = client.to_client.end(trailers_with_resume_token(status, token)).await;
 }
 
 /// Serves the client's stream until it ends. After each host failure, resumes the session on the shard's current
@@ -236,10 +243,11 @@ async fn drive(
         Ok(None) => return End::Status(ApiError::hello_expected().into()),
         Err(end) => return end,
     };
-    let (hello, rest) = match open(core, first) {
+    let (hello, rest) = match open(core, &caller.footprint, first) {
         Ok(opened) => opened,
         Err(status) => return End::Status(status),
     };
+    client.unforwarded.set(rest.bytes().len());
     client.rest = rest;
     let session = session.insert(hello);
     let attaching = match attaching(core, caller, onward, session).await {
@@ -272,43 +280,46 @@ async fn drive(
 
 async fn attaching<'a>(
     core: &'a Core,
-    caller: &Caller,
+    caller: &'a Caller,
     onward: &'a Onward,
     session: &Session,
 ) -> Result<Attaching<'a>, Status> {
     let room = unary::parse_room_name_from_resource(&session.room)?;
     let shard = unary::shard_of(core, caller, &room).await?;
-    Ok(Attaching { core, onward, shard })
+    Ok(Attaching { core, onward, footprint: &caller.footprint, shard })
 }
 
 /// Parses the first frame, which must be `Hello`. Returns the new session and the remaining frames.
-fn open(core: &Core, first: Run) -> Result<(Session, Run), Status> {
+fn open(core: &Core, footprint: &Footprint, first: Run) -> Result<(Session, Run), Status> {
     let (hello_frame, rest) = first.split_first();
     let envelope = ClientEnvelope::peek(hello_frame.single()).map_err(ApiError::from)?;
     let hello = envelope.hello().ok_or_else(ApiError::hello_expected)?;
+    if hello_frame.single().len() > MAX_STREAM_REQUEST_BYTES {
+        return Err(ApiError::request_too_large("hello", MAX_STREAM_REQUEST_BYTES, hello_frame.single().len()).into());
+    }
     let room = peek_resource_name(hello).map_err(ApiError::from)?.unwrap_or_default().to_owned();
     let hello = Hello::decode(hello).map_err(|_| unary::malformed("not a Hello"))?;
     let session = Session {
-        hello: hello_frame.copied(),
+        hello: footprint.kept().attach(hello_frame.copied()),
         room,
         resume_token: None,
         repeated: false,
         sent_earlier: hello.sent_sequence,
-        ledger: Ledger::new(hello.sent_sequence, core.retained.clone()),
-        active_requests: ActiveRequests::new(core.retained.clone()),
+        ledger: Ledger::new(hello.sent_sequence, footprint),
+        active_requests: ActiveRequests::new(footprint),
         levels: core.levels.clone(),
         instruments: core.instruments.clone(),
     };
     Ok((session, rest))
 }
 
-fn trailers_with_resume_token(mut status: Status, token: Option<Bytes>) -> Part {
+fn trailers_with_resume_token(mut status: Status, token: Option<Bytes>) -> HeaderMap {
     // Attach the resume token to errors after which the client can resume the session. This includes UNAUTHENTICATED,
     // after which the client can resume with a new participant token.
     if let (Code::Unavailable | Code::Unauthenticated, Some(token)) = (status.code(), token) {
         status.metadata_mut().insert_bin(RESUME_TOKEN_TRAILER, MetadataValue::from_bytes(&token));
     }
-    Part::Trailers(wire::trailers(&status))
+    wire::trailers(&status)
 }
 
 fn go_away_frame(reconnect_after: Duration) -> Bytes {

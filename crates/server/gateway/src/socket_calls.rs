@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_budget::Footprint;
 use conclave_proto::methods::{Kind, Method};
 use conclave_proto::status::ApiError;
 use conclave_websocket::{Gone, PING_INTERVAL, ReadError, Refused, Socket, Upgrade};
@@ -56,7 +57,7 @@ pub fn accept(
     method: &'static Method,
     mut request: Request<Body>,
 ) -> Response<Body> {
-    if core.sockets.len() >= core.options.max_sessions {
+    if core.sockets.len() >= core.places.max_sockets() {
         let text = "the gateway holds as many sockets as it may";
         return Refused { status: StatusCode::SERVICE_UNAVAILABLE, text }.into_response();
     }
@@ -65,14 +66,14 @@ pub fn accept(
         Err(refused) => return refused.into_response(),
     };
     let (upgrade, serving) = (Upgrade::of(&mut request), core.clone());
-    core.sockets.spawn(conclave_network::Peer::current().scope(async move {
+    core.sockets.spawn(conclave_network::Peer::current().scope(Footprint::current().scope(async move {
         let Some(socket) = upgrade.socket(MAX_PIECE_BYTES).await else { return };
         match serve(&serving, api, method, &socket).await {
             Ok(()) => socket.close(NORMAL, "").await,
             Err(Abort::Close(code, reason)) => socket.close(code, reason).await,
             Err(Abort::Gone) => {}
         }
-    }));
+    })));
     answer
 }
 

@@ -30,10 +30,10 @@ pub mod upstream;
 mod watch_key;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_admission::Flow;
+use conclave_budget::{Footprint, Held};
 use conclave_proto::envelope::{MARKS_HEADER, NO_CREATE, override_after_revision, peek_resource_name, peek_revision};
 use conclave_proto::events::EventBatch;
 use conclave_proto::methods::{Method, Resume};
@@ -41,7 +41,7 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::{FollowMessagesResponse, follow_messages_response};
 use conclave_types::ShardId;
 use http::{HeaderMap, HeaderValue};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -50,32 +50,32 @@ use self::forward::{Forwarding, Stopped};
 use self::upstream::Upstream;
 use self::watch_key::{Joining, WatchKey};
 use crate::auth::Caller;
+use crate::collect::{collect, stream_request_limit};
 use crate::core::Core;
 use crate::frames::{framed, prefixed};
 use crate::metering::{note_failure, resource_of};
+use crate::output::ToClient;
 use crate::reply::{PendingStream, Reply};
-use crate::retained::ResendMemoryBudget;
 use crate::retry_loop::{Failed, RetryLoop, STREAM_RETRY_TIMEOUT};
 use crate::routing::ShardHost;
 use crate::session::RECONNECT_DELAY_MS;
 use crate::unary;
-use crate::wire::{self, Onward, Part};
+use crate::wire::{self, Onward};
 
-/// Retry delay suggested to a client whose stream was rejected because of overload.
-const OVERLOADED_FOR: Duration = Duration::from_secs(1);
 /// Path of the internal method by which the gateway tells a host that a queue consumer has disconnected.
 const REPORT_DISCONNECT: &str = "/conclave.internal.v1.ConsumerService/ReportDisconnect";
 const CLIENT_GONE: &str = "the client has gone";
 
 /// Opens a server stream for the client, and spawns a task in `Core::streams` to serve the stream.
 pub fn open(core: &Arc<Core>, caller: Caller, method: &'static Method, headers: &HeaderMap, body: Body) -> Reply {
-    if core.streams.len() >= core.options.max_streams {
-        return wire::refused(&ApiError::overloaded(OVERLOADED_FOR).into()).into();
-    }
-    let (to_client, response_body) = wire::written();
+    let place = match core.places.streams.take(&caller) {
+        Ok(place) => place,
+        Err(error) => return wire::refused(&error.into()).into(),
+    };
+    let (to_client, response_body) = ToClient::new(&caller);
     let (refuse, refused) = oneshot::channel();
     let onward = caller.onward(headers).with_stream_id(core.jitter.number());
-    core.streams.spawn(serve(core.clone(), caller, onward, method, body, to_client, refuse));
+    core.streams.spawn(serve(core.clone(), caller, onward, method, body, (to_client, refuse), place));
     Reply::Pending(PendingStream { refused, body: response_body })
 }
 
@@ -85,8 +85,8 @@ async fn serve(
     onward: Onward,
     method: &'static Method,
     body: Body,
-    to_client: mpsc::Sender<Part>,
-    refuse: oneshot::Sender<Status>,
+    (to_client, refuse): (ToClient, oneshot::Sender<Status>),
+    _place: Held,
 ) {
     let (mut refuse, mut asked) = (Some(refuse), None);
     let final_status = tokio::select! {
@@ -100,7 +100,7 @@ async fn serve(
         status = drive(&core, &caller, &onward, method, body, &to_client, (&mut refuse, &mut asked)) => status,
     };
     if let Some(asked) = &asked {
-        note_failure(&*asked.account, method.name, resource_of(&asked.request.message), &final_status);
+        note_failure(&*asked.account, method.name, resource_of(&asked.request), &final_status);
     }
     if let Some(asked) = asked.filter(|_| method.resume == Resume::AsConsumer && to_client.is_closed()) {
         asked.report_disconnect(&caller).await;
@@ -108,7 +108,7 @@ async fn serve(
     // Ignore the result: sending the final status fails only if the client has disconnected.
     let _ = match refuse {
         Some(refuse) => refuse.send(final_status).is_ok(),
-        None => to_client.send(Part::Trailers(wire::trailers(&final_status))).await.is_ok(),
+        None => to_client.end(wire::trailers(&final_status)).await.is_ok(),
     };
 }
 
@@ -121,7 +121,7 @@ async fn drive<'a>(
     onward: &'a Onward,
     method: &'static Method,
     body: Body,
-    to_client: &mpsc::Sender<Part>,
+    to_client: &ToClient,
     (refuse, asked): (&mut Option<oneshot::Sender<Status>>, &mut Option<StreamCall<'a>>),
 ) -> Status {
     let asked = match StreamCall::collect(core, caller, onward, method, body).await {
@@ -129,7 +129,7 @@ async fn drive<'a>(
         Err(status) => return status,
     };
     let mut retry_loop = RetryLoop::new(core, asked.shard, STREAM_RETRY_TIMEOUT);
-    let key = WatchKey::of(method, &asked.request.message, &caller.claims);
+    let key = WatchKey::of(method, &asked.request, &caller.claims);
     asked.has_marks = key.as_ref().is_some_and(|key| key.joining == Joining::AtMark);
     let member = key.map(|key| core.audiences.enter(key));
     let (mut failed, mut hides_live) = (None, false);
@@ -167,7 +167,9 @@ pub struct StreamCall<'a> {
     method: &'static Method,
     shard: ShardId,
     flow: Flow,
-    request: Request,
+    /// The request, which is kept for resending.
+    request: Bytes,
+    footprint: Footprint,
     account: Arc<dyn conclave_auth::meter::Account>,
     /// The revision of the last stream message forwarded to the client, or 0 if none.
     revision: u64,
@@ -183,17 +185,21 @@ impl<'a> StreamCall<'a> {
         method: &'static Method,
         body: Body,
     ) -> Result<Self, Status> {
-        let request = unary::collect(body).await?;
+        let request = collect(body, stream_request_limit(method), &caller.footprint).await?;
         let resource = peek_resource_name(request.single()).map_err(ApiError::from)?.unwrap_or_default();
         let room = unary::parse_room_name_from_resource(resource)?;
         let account = core.metering.connect(caller, method.name, resource)?;
-        let request = Request::keep(request.single(), core.retained.clone())?;
+        let footprint = caller.footprint.clone();
+        // The copy lets the connection free its receive buffer.
+        let copy = Bytes::copy_from_slice(request.single());
+        drop(request);
+        let request = footprint.kept().attach(copy);
         let shard = unary::shard_of(core, caller, &room).await?;
         let host = core.router.first(shard).map(|host| host.node);
         let flow = Flow { host, project: caller.project().clone(), room: Some(room) };
         // A stream opens in its turn, but never counts as in flight.
-        drop(core.admission.admit(&flow, request.message.len()).await);
-        Ok(StreamCall { core, onward, method, shard, flow, request, account, revision: 0, has_marks: false })
+        drop(core.admission.admit(&flow, request.len()).await);
+        Ok(StreamCall { core, onward, method, shard, flow, request, footprint, account, revision: 0, has_marks: false })
     }
 
     async fn attempt(&self, host: ShardHost) -> Result<Upstream, Failed> {
@@ -206,7 +212,7 @@ impl<'a> StreamCall<'a> {
         let (head, body) = response.into_parts();
         match wire::status_of(&head.headers) {
             Some(status) => Err(Failed::ended(Some(status))),
-            None => Ok(Upstream::new(host, body, guard)),
+            None => Ok(Upstream::new(host, body, guard, &self.footprint)),
         }
     }
 
@@ -214,12 +220,12 @@ impl<'a> StreamCall<'a> {
     /// the last revision that the client received.
     fn request_for_next_attempt(&self) -> Bytes {
         match self.method.resume {
-            _ if self.revision == 0 => self.request.message.clone(),
-            Resume::AfterRevision => override_after_revision(&self.request.message, self.revision),
+            _ if self.revision == 0 => self.request.clone(),
+            Resume::AfterRevision => override_after_revision(&self.request, self.revision),
             Resume::AfterRevisionWithoutCreate => {
-                [&override_after_revision(&self.request.message, self.revision)[..], &NO_CREATE].concat().into()
+                [&override_after_revision(&self.request, self.revision)[..], &NO_CREATE].concat().into()
             }
-            Resume::FromStart | Resume::AsConsumer | Resume::Unspecified => self.request.message.clone(),
+            Resume::FromStart | Resume::AsConsumer | Resume::Unspecified => self.request.clone(),
         }
     }
 
@@ -227,7 +233,7 @@ impl<'a> StreamCall<'a> {
     async fn report_disconnect(&self, caller: &Caller) {
         let StreamCall { core, onward, shard, request, .. } = self;
         let call = unary::Call { core, caller, path: REPORT_DISCONNECT, onward: (*onward).clone(), deadline: None };
-        if let Err(status) = call.forward_read_to_shard(*shard, prefixed(&request.message)).await {
+        if let Err(status) = call.forward_read_to_shard(*shard, prefixed(request)).await {
             tracing::debug!(code = ?status.code(), "disconnect of a consumer not reported; a crash will not count as an attempt");
         }
     }
@@ -247,32 +253,9 @@ impl<'a> StreamCall<'a> {
             Resume::AfterRevision | Resume::AfterRevisionWithoutCreate if self.revision == 0 => {
                 // `peek_revision` also works on the request, because its `after_revision` has the same field number as
                 // a response's `revision`.
-                peek_revision(&self.request.message).unwrap_or_default()
+                peek_revision(&self.request).unwrap_or_default()
             }
             _ => self.revision,
         }
-    }
-}
-
-/// The request of a server stream, kept for resending until the stream ends. Its size counts towards the gateway's
-/// memory budget.
-struct Request {
-    /// The request's bytes. They are copied out of the connection's receive buffer, so that the buffer can be freed.
-    message: Bytes,
-    budget: Arc<ResendMemoryBudget>,
-}
-
-impl Request {
-    fn keep(message: &[u8], budget: Arc<ResendMemoryBudget>) -> Result<Self, Status> {
-        if !budget.reserve_bytes_for_stream(message.len()) {
-            return Err(ApiError::overloaded(OVERLOADED_FOR).into());
-        }
-        Ok(Request { message: Bytes::copy_from_slice(message), budget })
-    }
-}
-
-impl Drop for Request {
-    fn drop(&mut self) {
-        self.budget.release_long_lived_bytes(self.message.len());
     }
 }

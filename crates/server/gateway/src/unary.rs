@@ -10,7 +10,6 @@ use conclave_proto::envelope::peek_resource_name;
 use conclave_proto::methods::{Kind, Method};
 use conclave_proto::status::{ApiError, reason_of};
 use conclave_proto::v1::ErrorReason;
-use conclave_types::limits::MAX_UNARY_BYTES;
 use conclave_types::{RoomName, ShardId};
 use http::HeaderMap;
 use http_body_util::{BodyExt, Full};
@@ -24,7 +23,8 @@ use crate::admission::may_wait;
 use crate::auth::Caller;
 use crate::bundles::Write;
 use crate::core::Core;
-use crate::frames::{Deframer, FrameError, PREFIX_BYTES, Run};
+use crate::frames::{FrameError, PREFIX_BYTES, Run};
+use crate::pool::Pool;
 use crate::retry::{Repeat, may_be_returned_before_duplicate_check};
 use crate::retry_loop::{Failed, RetryLoop, Verdict};
 use crate::routing::ShardHost;
@@ -148,7 +148,9 @@ impl<'a> Call<'a> {
             let attempt = async {
                 turn_came?;
                 let ticket = ticket.filter(|_| matches!(turn, Turn::UntilAnswer(_)));
-                let answer = self.attempt_unless_leader_changes(shard, &host, request.clone(), repeat).await;
+                let is_large = ticket.as_ref().is_some_and(Ticket::is_large);
+                let pool = if is_large { &self.core.bulk_pool } else { &self.core.pool };
+                let answer = self.attempt_unless_leader_changes(pool, shard, &host, request.clone(), repeat).await;
                 if let Some(ticket) = ticket {
                     let bytes = answer.as_ref().map_or(0, |answer| answer.data.len());
                     ticket.finish(conclave_admission::Answer { bytes, has_written: is_write && answer.is_ok() });
@@ -212,6 +214,7 @@ impl<'a> Call<'a> {
     /// the old leader may hang.
     async fn attempt_unless_leader_changes(
         &self,
+        pool: &Pool,
         shard: ShardId,
         host: &ShardHost,
         request: Bytes,
@@ -219,14 +222,19 @@ impl<'a> Call<'a> {
     ) -> Result<Answer, Failed> {
         tokio::select! {
             biased;
-            answer = self.attempt_in_bundle_or_alone(host, request) => answer,
+            answer = self.attempt_in_bundle_or_alone(pool, host, request) => answer,
             (leader, term) = self.core.router.wait_for_other_leader(shard, host.node), if repeat == Repeat::Idempotent => {
                 Err(Failed::deposed(&leader, term))
             }
         }
     }
 
-    async fn attempt_in_bundle_or_alone(&self, host: &ShardHost, request: Bytes) -> Result<Answer, Failed> {
+    async fn attempt_in_bundle_or_alone(
+        &self,
+        pool: &Pool,
+        host: &ShardHost,
+        request: Bytes,
+    ) -> Result<Answer, Failed> {
         let is_write = Method::by_path(self.path).is_some_and(|method| method.kind == Kind::Write);
         let write = is_write.then(|| self.core.pool.host(&host.address)).flatten().map(Write::begin);
         if let Some(write) = &write
@@ -234,13 +242,17 @@ impl<'a> Call<'a> {
         {
             return answer.map(Answer::of_message);
         }
-        self.attempt(host, request).await
+        self.attempt_over(pool, host, request).await
     }
 
     /// Sends the request to one host, at once and without retries.
     pub async fn attempt(&self, host: &ShardHost, request: Bytes) -> Result<Answer, Failed> {
+        self.attempt_over(&self.core.pool, host, request).await
+    }
+
+    async fn attempt_over(&self, pool: &Pool, host: &ShardHost, request: Bytes) -> Result<Answer, Failed> {
         let request = self.onward.request(self.path, self.time_left(), wire::single(request));
-        let (response, _guard) = self.core.pool.call(&host.address, request).await?;
+        let (response, _guard) = pool.call(&host.address, request).await?;
         let (head, mut body) = response.into_parts();
         if let Some(status) = wire::status_of(&head.headers).filter(|status| status.code() != Code::Ok) {
             return Err(Failed::ended(Some(status)));
@@ -281,29 +293,6 @@ impl<'a> Call<'a> {
     fn time_left(&self) -> Option<Duration> {
         self.deadline.map(|deadline| deadline.saturating_sub(self.core.clock.monotonic()))
     }
-}
-
-/// Reads a request's body: one message of at most 4 MiB.
-pub async fn collect(mut body: Body) -> Result<Run, Status> {
-    let mut deframer = Deframer::new(MAX_UNARY_BYTES);
-    let mut request = Run::default();
-    loop {
-        match wire::read(&mut body).await {
-            Read::Data(bytes) => {
-                let run = deframer.push(bytes).map_err(|error| status_from_frame_error("request", error))?;
-                if run.messages().count() + request.messages().count() > 1 {
-                    return Err(malformed("a unary call has one message"));
-                }
-                if !run.is_empty() {
-                    request = run;
-                }
-            }
-            Read::End(_) => break,
-            Read::Broken => return Err(Status::cancelled("the call was cancelled")),
-        }
-    }
-    deframer.finish().map_err(|error| status_from_frame_error("request", error))?;
-    if request.is_empty() { Err(malformed("a unary call has one message")) } else { Ok(request) }
 }
 
 /// Extracts the room name from a resource name.

@@ -21,6 +21,7 @@ mod y_websocket;
 
 use std::sync::Arc;
 
+use conclave_budget::Footprint;
 use conclave_types::{DocumentPath, RoomName};
 use conclave_websocket::{Refused, Upgrade};
 use conclave_y_protocols::Close;
@@ -38,7 +39,7 @@ pub fn is_editor_endpoint(path: &str) -> bool {
 
 /// Answers the handshake, and serves the socket in a task of its own, owned by the gateway.
 pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request<Body>) -> Response<Body> {
-    if core.sockets.len() >= core.options.max_sessions {
+    if core.sockets.len() >= core.places.max_sockets() {
         let text = "the gateway holds as many sockets as it may";
         return Refused { status: http::StatusCode::SERVICE_UNAVAILABLE, text }.into_response();
     }
@@ -49,16 +50,15 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
         Err(refused) => return refused.into_response(),
     };
     let (serving, authority) = (core.clone(), authority.clone());
-    core.sockets.spawn(conclave_network::Peer::current().scope(async move {
-        let Some(connection) = upgrade.connection().await else { return };
-        let socket = socket::Socket::new(connection);
+    core.sockets.spawn(conclave_network::Peer::current().scope(Footprint::current().scope(async move {
+        let Some(socket) = socket::Socket::accept(upgrade).await else { return };
         authority.wait_for_token_verification_keys().await;
         let ctx = SocketContext { core: serving, authority, headers: head.headers };
         match address {
             Address::YWebsocket(asked) => y_websocket::serve(&ctx, asked, socket).await,
             Address::Hocuspocus { room } => hocuspocus::serve(Arc::new(ctx), &room, socket).await,
         }
-    }));
+    })));
     answer
 }
 

@@ -5,6 +5,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_budget::Charge;
 use conclave_proto::envelope::STREAM_HEADER;
 use conclave_proto::status::requested_retry_delay;
 use http::header::{CONTENT_TYPE, TE};
@@ -185,6 +186,11 @@ pub fn status_of(headers: &HeaderMap) -> Option<Status> {
 #[derive(Debug)]
 pub enum Part {
     Data(Bytes),
+    /// Data that counts for as long as it waits in the channel.
+    Counted {
+        bytes: Bytes,
+        _charge: Charge,
+    },
     /// The end of a response.
     Trailers(HeaderMap),
     /// The end of a request.
@@ -217,9 +223,9 @@ impl http_body::Body for Written {
             return Poll::Ready(None);
         }
         self.parts.poll_recv(context).map(|part| {
-            self.ended = !matches!(part, Some(Part::Data(_)));
+            self.ended = !matches!(part, Some(Part::Data(_) | Part::Counted { .. }));
             match part {
-                Some(Part::Data(bytes)) => Some(Ok(Frame::data(bytes))),
+                Some(Part::Data(bytes) | Part::Counted { bytes, .. }) => Some(Ok(Frame::data(bytes))),
                 Some(Part::Trailers(trailers)) => Some(Ok(Frame::trailers(trailers))),
                 Some(Part::End) => None,
                 None => Some(Err(Status::cancelled("broken off"))),

@@ -7,10 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_auth::AccessibleRooms;
 use conclave_auth::meter::Account;
 use conclave_proto::internal::v1::{DrawItemsRequest, SurveyPoolResponse};
 use conclave_proto::methods::Call as _;
 use conclave_proto::status::{ApiError, reason_of};
+use conclave_proto::unreachable;
 use conclave_proto::v1::{ConsumePoolRequest, ConsumePoolResponse, ErrorReason, GetPoolRequest, GetPoolResponse};
 use conclave_types::limits::DEFAULT_WINDOW;
 use futures::StreamExt;
@@ -25,11 +27,12 @@ use self::credit::Credit;
 use self::link::{Links, News};
 use crate::auth::Caller;
 use crate::calls::{Client, client_gone};
+use crate::collect::{MAX_STREAM_REQUEST_BYTES, collect};
 use crate::core::Core;
 use crate::frames::{Run, framed};
 use crate::metering::note_failure;
 use crate::routing::{ShardHost, ShardMap};
-use crate::unary::{Call, collect, malformed};
+use crate::unary::{Call, malformed};
 
 const SURVEY_PATH: &str = "/conclave.internal.v1.HostPoolService/SurveyPool";
 /// Longer than any election takes.
@@ -43,13 +46,14 @@ const MAX_REQUEST_BYTES: usize = 4 << 10;
 pub async fn consume(core: Arc<Core>, caller: Caller, headers: HeaderMap, body: Body, mut client: Client) {
     let (parts, method) = (client.parts.clone(), ConsumePoolRequest::METHOD.name);
     let work = async {
-        let start: ConsumePoolRequest = decode(&collect(body).await?)?;
+        let start: ConsumePoolRequest = decode(&collect(body, MAX_STREAM_REQUEST_BYTES, &caller.footprint).await?)?;
         crate::room_lives::check(&core, &caller).await?;
         let account = core.metering.connect(&caller, method, &start.name)?;
         let onward = caller.onward(&headers).with_stream_id(core.jitter.number());
         let links = Links::new(
             core.clone(),
             onward,
+            caller.footprint.clone(),
             framed(&DrawItemsRequest { start: Some(start.clone()), ..Default::default() }),
         );
         let ended = deliver(&core, &start, links, &*account, &mut client).await;
@@ -107,7 +111,7 @@ async fn deliver(
             () = sleep_until(started), if is_starting => None,
         };
         if let Some(deliveries) = deliveries {
-            let response = ConsumePoolResponse { deliveries };
+            let response = ConsumePoolResponse { deliveries, unreachable: unreachable::names(core.outages.down()) };
             account.sent(response.encoded_len());
             client.send(response).await?;
             last_sent = Some(Instant::now());
@@ -123,29 +127,37 @@ async fn deliver(
     }
 }
 
-/// Asks all hosts, until their answers cover each shard once.
+/// Asks all hosts, until their answers cover each shard of the pool once.
 pub async fn survey(call: &Call<'_>, request: Run) -> Result<GetPoolResponse, Status> {
-    decode::<GetPoolRequest>(&request)?;
+    let asked: GetPoolRequest = decode(&request)?;
     let call = Call { path: SURVEY_PATH, onward: call.onward.clone(), ..*call };
     let attempts = async {
         loop {
-            match try_survey(&call, &request).await? {
+            match try_survey(&call, &asked, &request).await? {
                 Some(sum) => return Ok(sum),
                 None => sleep(RETRY_PAUSE).await,
             }
         }
     };
-    timeout(SURVEY_TIMEOUT, attempts).await.map_err(|_| ApiError::no_leader())?
+    timeout(SURVEY_TIMEOUT, attempts).await.map_err(|_| call.core.outages.refusal())?
 }
 
-async fn try_survey(call: &Call<'_>, request: &Run) -> Result<Option<GetPoolResponse>, Status> {
+async fn try_survey(call: &Call<'_>, asked: &GetPoolRequest, request: &Run) -> Result<Option<GetPoolResponse>, Status> {
     let Some(map) = call.core.router.map() else { return Ok(None) };
     let hosts = hosts(&map);
     let mut answers: FuturesUnordered<_> =
         hosts.values().map(|host| call.attempt(host, request.bytes().clone())).collect();
-    let (mut sum, mut counted) = (GetPoolResponse::default(), BTreeSet::new());
-    while counted.len() < map.shards.len() {
-        let part = match answers.next().await {
+    let mut sum = GetPoolResponse { total: Some(Default::default()), ..Default::default() };
+    let mut counted = BTreeSet::new();
+    let mut missing = shards_of_pool(call, asked, &map);
+    loop {
+        let down = if asked.return_partial_success { call.core.outages.down() } else { Vec::new() };
+        if missing.iter().all(|shard| down.binary_search(shard).is_ok()) {
+            return Ok(Some(GetPoolResponse { unreachable: unreachable::names(missing), ..sum }));
+        }
+        // While a silent host is awaited, its shards may come to count as down.
+        let Ok(answer) = timeout(RETRY_PAUSE, answers.next()).await else { continue };
+        let part = match answer {
             Some(Ok(answer)) => SurveyPoolResponse::decode(answer.message()).unwrap_or_default(),
             Some(Err(failed)) => failed.status.filter(is_final).map_or(Ok(Default::default()), Err)?,
             None => return Ok(None),
@@ -153,9 +165,19 @@ async fn try_survey(call: &Call<'_>, request: &Run) -> Result<Option<GetPoolResp
         if !part.shards.into_iter().all(|shard| counted.insert(shard)) {
             return Ok(None);
         }
+        missing.retain(|shard| !counted.contains(&u32::from(*shard)));
         sum.include(part.pool.unwrap_or_default());
     }
-    Ok(Some(sum))
+}
+
+/// The pool of one room needs only that room's shard.
+fn shards_of_pool(call: &Call<'_>, asked: &GetPoolRequest, map: &ShardMap) -> Vec<u16> {
+    let rooms = if asked.rooms.is_empty() { Some(call.caller.claims.rooms.clone()) } else { asked.rooms.parse().ok() };
+    let only = match rooms {
+        Some(AccessibleRooms::One(room)) => call.core.router.shard_of(call.caller.project(), &room),
+        _ => None,
+    };
+    only.map_or_else(|| (0..map.shards.len() as u16).collect(), |shard| vec![shard.0])
 }
 
 fn decode<R: Message + Default>(request: &Run) -> Result<R, Status> {

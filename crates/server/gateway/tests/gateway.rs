@@ -4,6 +4,8 @@
 #[expect(dead_code, reason = "shared with the client's tests, which use the rest")]
 mod cluster;
 
+#[path = "gateway/bulk.rs"]
+mod bulk;
 #[path = "gateway/compression.rs"]
 mod compression;
 #[path = "gateway/ends.rs"]
@@ -16,8 +18,12 @@ mod health;
 mod limits;
 #[path = "gateway/logs.rs"]
 mod logs;
+#[path = "gateway/memory.rs"]
+mod memory;
 #[path = "gateway/mounts.rs"]
 mod mounts;
+#[path = "gateway/outages.rs"]
+mod outages;
 #[path = "gateway/pages.rs"]
 mod pages;
 #[path = "gateway/receives.rs"]

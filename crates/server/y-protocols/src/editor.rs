@@ -253,6 +253,11 @@ impl Editor {
         }
     }
 
+    /// Returns the size of the room's update that has not arrived completely.
+    pub fn incomplete_bytes(&self) -> usize {
+        self.news.incomplete_bytes()
+    }
+
     /// True if an update queued for the editor is very large. Splitting that update can block [`settle`](Self::settle)
     /// for a tenth of a second.
     pub fn has_large_outgoing_update(&self) -> bool {

@@ -196,13 +196,26 @@ impl ApiError {
             .retry_after(retry_after)
     }
 
-    pub fn disk_full(reserve_bytes: u64, free_bytes: u64) -> Self {
+    /// Error for a `holder`, a project or a participant, that has its whole share of a limit in `docs/limits.md`.
+    pub fn share_used(holder: impl std::fmt::Display, limit: &str) -> Self {
+        let message = format!("the {holder} has used its share of the {limit}: try again, or do less at once");
+        let error = ApiError::new(ErrorReason::Overloaded, message).with("holder", holder).with("limit", limit);
+        error.retry_after(Duration::from_secs(1))
+    }
+
+    /// Error for a `holder` that has its whole share of a gateway's memory.
+    pub fn memory_used(holder: impl std::fmt::Display) -> Self {
+        ApiError::share_used(holder, "memory of a gateway (gateway.memory_mib)")
+    }
+
+    pub fn disk_full(host: &str, reserve_bytes: u64, free_bytes: u64) -> Self {
         let (reserve, free) = (reserve_bytes.div_ceil(1 << 20), free_bytes >> 20);
         let message = format!(
-            "a host's disk is nearly full ({free} MiB are free, and its reserve is {reserve} MiB): delete data or \
-             enlarge the disk"
+            "the disk of host {host} is nearly full ({free} MiB are free, and its reserve is {reserve} MiB): delete \
+             data, enlarge the disk, or move its replicas to other hosts with `conclave node drain {host}`"
         );
-        ApiError::new(ErrorReason::DiskFull, message).with("limit", reserve_bytes).with("actual", free_bytes)
+        let error = ApiError::new(ErrorReason::DiskFull, message).with("host", host);
+        error.with("limit", reserve_bytes).with("actual", free_bytes)
     }
 
     /// Error for a gateway whose clock is `ahead_ms` ahead of the hosts' clocks, or behind them if negative.

@@ -103,7 +103,7 @@ async fn blocked_writer_goes_on_after_another_task_has_answered_a_ping() {
 #[tokio::test(start_paused = true)]
 async fn client_and_server_exchange_both_kinds_of_message_between_pings() {
     let (server, far) = pair();
-    let client = Socket::with_role(Role::Client, far, LIMIT);
+    let client = Socket::with_role(Role::Client, far, LIMIT, Footprint::default());
     for payload in [Payload::Text("Grüße".into()), Payload::Binary(vec![255].into())] {
         for (writer, reader) in [(&client, &server), (&server, &client)] {
             writer.ping().await.unwrap();
@@ -111,4 +111,39 @@ async fn client_and_server_exchange_both_kinds_of_message_between_pings() {
             assert_eq!(reader.read_payload().await, Ok(payload.clone()));
         }
     }
+}
+
+/// Returns a socket that counts in `memory`, and accepts messages of any size.
+fn counted_pair(memory: &conclave_budget::Memory) -> (Socket, DuplexStream) {
+    let (near, far) = duplex(4 << 20);
+    (Socket::with_role(Role::Server, near, usize::MAX, Footprint::new(memory, None)), far)
+}
+
+#[tokio::test(start_paused = true)]
+async fn socket_that_stalls_in_a_message_is_cut_when_memory_is_short() {
+    const MIB: usize = 1 << 20;
+    let memory = conclave_budget::Memory::new(3 * MIB);
+    let (socket, mut peer) = counted_pair(&memory);
+    let head = [&[0x82, 0x80 | 127][..], &(3 * MIB as u64).to_be_bytes(), &[0; 4]].concat();
+    peer.write_all(&[head, vec![7; 2 * MIB]].concat()).await.unwrap();
+    let began = Instant::now();
+    tokio::select! {
+        read = socket.read() => assert_eq!(read, Err(ReadError::Gone)),
+        never = memory.keep_room() => match never {},
+    }
+    assert_eq!((began.elapsed().as_secs(), memory.cuts()), (conclave_budget::STALLED_AFTER.as_secs(), 1));
+    drop(socket);
+    assert_eq!(memory.budget().used(), 0);
+}
+
+#[tokio::test]
+async fn large_write_counts_while_it_waits_and_frees_its_buffer_afterwards() {
+    let memory = conclave_budget::Memory::new(64 << 20);
+    let (socket, mut peer) = counted_pair(&memory);
+    let mut writing = Box::pin(socket.write([vec![0; 5 << 20]]));
+    assert!((&mut writing).now_or_never().is_none());
+    assert!(memory.budget().used() >= 5 << 20);
+    peer.read_exact(&mut vec![0; 4 << 20]).await.unwrap();
+    writing.await.unwrap();
+    assert_eq!(memory.budget().used(), 0);
 }

@@ -29,11 +29,12 @@ pub async fn receive(
     mut body: Body,
 ) -> Result<File, ClientError> {
     let name: String = name.into();
+    let length = http_body::Body::size_hint(&body).upper().unwrap_or(u64::MAX);
     let admission = async {
         let options = options(&name, headers).map_err(refusal)?;
         let digests = Digests::stated_in(headers).map_err(refusal)?;
         check_access(client, &name).await?;
-        Ok::<_, ClientError>((continuing(client).upload(options), digests, admit().await?))
+        Ok::<_, ClientError>((continuing(client).upload(options), digests, admit(length).await?))
     };
     let (writer, digests, permit) = match admission.await {
         Ok(admitted) => admitted,

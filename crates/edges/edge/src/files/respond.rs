@@ -6,12 +6,12 @@ use http::header::{CONTENT_LENGTH, CONTENT_RANGE};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use tokio::sync::{SemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::headers::{Disposition, describe, entity_tag};
 use super::selection::select;
-use super::{IDLE_TIMEOUT, admit, continuing};
+use super::{IDLE_TIMEOUT, Permit, admit, continuing};
 use crate::Body;
 
 /// Size of the pieces of a body. A client must read one within [`IDLE_TIMEOUT`].
@@ -48,7 +48,7 @@ pub async fn respond(
         response.headers_mut().insert(CONTENT_LENGTH, HeaderValue::from(length));
     }
     if length > 0 && method != Method::HEAD {
-        let permit = admit().await?;
+        let permit = admit(length).await?;
         let reader = continuing(client).download_version(name, file.etag, range).await?;
         *response.body_mut() = body(reader, length, permit);
     }
@@ -57,7 +57,7 @@ pub async fn respond(
 
 /// Reads in a task, which can free its memory although a stalled client keeps the body from being polled. A body that
 /// ends early ends with an error, so the client cannot take it for complete.
-fn body(mut reader: FileReader, length: u64, permit: SemaphorePermit<'static>) -> Body {
+fn body(mut reader: FileReader, length: u64, permit: Permit) -> Body {
     let (sender, pieces) = mpsc::channel::<bytes::Bytes>(1);
     let task = AbortOnDropHandle::new(tokio::spawn(async move {
         let _permit = permit;

@@ -1,4 +1,4 @@
-//! Reads a request's body within limits of size and time.
+//! Reads a request's body within limits of size, time and memory.
 
 use std::time::Duration;
 
@@ -7,8 +7,9 @@ use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
 use axum::response::IntoResponse;
 use bytes::Bytes;
+use conclave_budget::Footprint;
 use http_body::Body as _;
-use http_body_util::{BodyExt, LengthLimitError, Limited};
+use http_body_util::{BodyExt, Limited};
 use tokio::time::timeout;
 
 use super::{Body, Refusal, Refuse};
@@ -34,21 +35,40 @@ pub fn limit_body(router: Router, max_bytes: usize, refuse: Refuse) -> Router {
     router.layer(axum::extract::DefaultBodyLimit::disable()).layer(from_fn(read))
 }
 
-/// Reads a whole body of at most `max_bytes`, within [`BODY_TIMEOUT`].
+/// Reads a whole body of at most `max_bytes`, within [`BODY_TIMEOUT`]. The bytes count in the
+/// [current footprint](Footprint::current) until they are dropped.
 pub async fn read_body(mut body: Body, max_bytes: usize) -> Result<Bytes, Refusal> {
-    if body.size_hint().lower() <= max_bytes as u64 {
-        let read = timeout(BODY_TIMEOUT, Limited::new(&mut body, max_bytes).collect()).await;
-        match read.map_err(|_| Refusal::TooSlow)? {
-            Ok(collected) => return Ok(collected.to_bytes()),
-            Err(error) if error.is::<LengthLimitError>() => {}
-            Err(_) => return Err(Refusal::CutOff),
-        }
+    let read = timeout(BODY_TIMEOUT, collect(&mut body, max_bytes)).await.map_err(|_| Refusal::TooSlow)?;
+    if let Err(Refusal::TooLarge { .. } | Refusal::NoMemory(_)) = read {
+        discard(body).await;
     }
-    discard(body).await;
-    Err(Refusal::TooLarge { limit: max_bytes })
+    read
 }
 
-/// Reads and drops the rest of a body that is too large.
+async fn collect(body: &mut Body, max_bytes: usize) -> Result<Bytes, Refusal> {
+    let footprint = Footprint::current();
+    let mut charge = footprint.waiting();
+    let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+    // A stranger must not reserve memory by announcing a size.
+    let reserved = if footprint.is_assigned() { announced } else { 0 };
+    let mut fit = |bytes: usize| {
+        if bytes.max(announced) > max_bytes {
+            return Err(Refusal::TooLarge { limit: max_bytes });
+        }
+        charge.note_progress();
+        charge.try_set(bytes.max(reserved)).map_err(Refusal::NoMemory)
+    };
+    fit(0)?;
+    let mut bytes = Vec::with_capacity(reserved);
+    while let Some(frame) = body.frame().await {
+        let data = frame.map_err(|_| Refusal::CutOff)?.into_data().unwrap_or_default();
+        fit(bytes.len() + data.len())?;
+        bytes.extend_from_slice(&data);
+    }
+    Ok(charge.into_kept().attach(bytes.into()))
+}
+
+/// Reads and drops the rest of a refused body.
 ///
 /// Closing a connection with unread data resets it, and a client that is still sending would miss the status 413.
 async fn discard(body: Body) {

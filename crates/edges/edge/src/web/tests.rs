@@ -71,3 +71,25 @@ async fn layers_refuse_large_bodies_slow_bodies_and_other_origins() {
         assert_eq!(service.clone().oneshot(request).await.unwrap().status().as_u16(), status);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn body_counts_until_it_is_dropped_and_is_refused_beyond_the_share_of_its_caller() {
+    const MIB: usize = 1 << 20;
+    let memory = conclave_budget::Memory::new(8 * MIB);
+    let read = async |participant: Option<&str>, body| {
+        let footprint = conclave_budget::Footprint::new(&memory, None);
+        participant.into_iter().for_each(|name| footprint.assign("shop", name));
+        footprint.scope(read_body(body, 4 * MIB)).await
+    };
+    let sized = |size| Body::new(Full::new(Bytes::from(vec![b' '; size])));
+    let kept = read(Some("ada"), sized(4 * MIB)).await.unwrap();
+    let unannounced = event_stream(futures::stream::iter(vec![Bytes::from(vec![b' '; MIB]); 2])).into_body();
+    for body in [sized(2 * MIB), unannounced] {
+        let refusal = read(Some("ada"), body).await.unwrap_err();
+        assert!(refusal.status() == 429 && refusal.to_string().contains("gateway.memory_mib"), "{refusal}");
+    }
+    assert_eq!(read(Some("bob"), sized(MIB)).await.map(|bytes| bytes.len()), Ok(MIB));
+    assert_eq!(read(None, sized(3 * MIB)).await, Err(Refusal::NoMemory(Exceeded::Participant)));
+    drop(kept);
+    assert_eq!(memory.budget().used(), 0);
+}

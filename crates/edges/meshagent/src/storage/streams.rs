@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_client::{FileReader, FileWriter, UploadOptions, content_type_of};
+use conclave_edge::budget::{Charge, Footprint};
+use conclave_edge::files::TRANSFER_BYTES;
 use conclave_proto::v1::ErrorReason;
 use serde::Deserialize;
 use serde_json::json;
@@ -57,7 +59,7 @@ pub async fn upload(store: &Store<'_>, call: &mut Call) -> Result<()> {
         UploadOptions { content_type: type_or_usual(&start.mime_type, path), size: start.size, ..Default::default() };
     let mut writer = store.upload(path, Existing::from_overwrite(start.overwrite), options)?;
     let connection = call.connection.clone();
-    let _turn = turn(&connection.storage.uploads).await?;
+    let _turn = turn(&connection.storage.uploads, &connection.footprint).await?;
     if let Err(error) = Box::pin(receive(call, &mut writer, path)).await {
         writer.abort().await;
         return Err(error);
@@ -84,7 +86,7 @@ pub async fn download(store: &Store<'_>, call: &mut Call) -> Result<()> {
     require_name(path)?;
     store.permissions.require(Action::Read, path)?;
     let connection = call.connection.clone();
-    let _turn = turn(&connection.storage.downloads).await?;
+    let _turn = turn(&connection.storage.downloads, &connection.footprint).await?;
     let client = store.room.actor.client()?;
     let (mut reader, mut unsent) = match Box::pin(client.download(store.file_name(path), 0..u64::MAX)).await {
         Err(error) if error.reason == Some(ErrorReason::FileNotFound) => (None, store.read_document(path).await?),
@@ -127,8 +129,15 @@ async fn next_of_kind(input: &mut Input, kind: &str) -> Result<Option<Content>> 
     }
 }
 
-async fn turn(turns: &Semaphore) -> Result<SemaphorePermit<'_>> {
-    tokio::time::timeout(TURN_TIMEOUT, turns.acquire()).await.ok().and_then(Result::ok).ok_or_else(|| {
+/// Waits for a place among the connection's transfers, and for the memory of one.
+async fn turn<'a>(turns: &'a Semaphore, footprint: &Footprint) -> Result<(SemaphorePermit<'a>, Charge)> {
+    let turn = async {
+        let permit = turns.acquire().await.ok()?;
+        // The calls that carry the parts need room too.
+        footprint.wait_for_room(3 * TRANSFER_BYTES).await;
+        Some((permit, footprint.kept().of(TRANSFER_BYTES)))
+    };
+    tokio::time::timeout(TURN_TIMEOUT, turn).await.ok().flatten().ok_or_else(|| {
         let text =
             format!("a connection runs {MAX_TRANSFERS} uploads and as many downloads at once: finish some first");
         Error::new(Code::Timeout, text)

@@ -24,8 +24,11 @@ impl Request {
         let query = Query::parse(request.uri().query().unwrap_or_default());
         let bytes = web::read_body(request.into_body(), MAX_BODY_BYTES).await.map_err(|refusal| match refusal {
             Refusal::TooLarge { limit } => Error::too_large("body", limit, "bytes"),
+            busy @ Refusal::NoMemory(_) => Error::new(429, "rate_limited").message(busy.to_string()),
             other => Error::new(other.status().as_u16(), "invalid JSON").message(other.to_string()),
         })?;
+        // A waiting call keeps its parsed body.
+        conclave_edge::budget::Footprint::current().kept().of(bytes.len()).keep_until_end();
         let invalid = |message: String| Error::new(400, "invalid JSON").message(message);
         let body: Value = match bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&bytes).trim_ascii_end() {
             [] => json!({}),

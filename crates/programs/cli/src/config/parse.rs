@@ -157,6 +157,12 @@ pub fn mib_as_bytes(text: &str) -> Result<u64, Rule> {
     text.parse::<u32>().map(|mib| u64::from(mib) << 20).map_err(|_| format!("MiB from 0 to {}", u32::MAX))
 }
 
+/// Parses the memory budget of a gateway or a host, given in MiB, and returns its bytes.
+pub fn memory_budget(text: &str) -> Result<usize, Rule> {
+    let mib = text.parse::<usize>().ok().filter(|mib| (64..=1 << 20).contains(mib));
+    mib.map(|mib| mib << 20).ok_or_else(|| "MiB from 64 to 1048576".to_owned())
+}
+
 pub fn parse_log_compaction_threshold(text: &str) -> Result<u64, Rule> {
     entries(text, COMPACT_RANGE_ENTRIES)
 }

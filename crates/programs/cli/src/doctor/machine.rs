@@ -5,6 +5,7 @@ use std::fs;
 use rustix::process::{Resource, getrlimit};
 
 use super::finding::Finding;
+use crate::memory::{container_limit_bytes, meminfo_bytes};
 
 const MIB: u64 = 1 << 20;
 
@@ -36,10 +37,7 @@ pub fn processor() -> Finding {
 /// Checks the memory size; returns `None` if the system does not report it.
 pub fn memory() -> Option<Finding> {
     let system = fs::read_to_string("/proc/meminfo").ok()?;
-    // Memory limit files of cgroup v2 and v1.
-    let paths = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
-    let container = paths.iter().find_map(|path| fs::read_to_string(path).ok());
-    Some(check_memory(parse_memory_sizes(&system, container.as_deref())?))
+    Some(check_memory(parse_memory_sizes(&system, container_limit_bytes())?))
 }
 
 pub fn check_own_open_file_limit() -> Finding {
@@ -65,15 +63,10 @@ fn check_cpu_instruction_support(missing: &[&str]) -> Finding {
     Finding::problem("processor", found, "use another machine, or let the virtual machine see its processor")
 }
 
-/// Parses the text of `/proc/meminfo` (`system`) and of the cgroup memory limit (`container`). The limit is a number of
-/// bytes, or a word such as `max` for no limit.
-fn parse_memory_sizes(system: &str, container: Option<&str>) -> Option<Memory> {
-    let bytes = |key: &str| {
-        let line = system.lines().find_map(|line| line.strip_prefix(key))?;
-        line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok().map(|kib| kib << 10)
-    };
-    let limit = container.and_then(|text| text.trim().parse().ok()).unwrap_or(u64::MAX);
-    let (total, available) = (bytes("MemTotal:")?, bytes("MemAvailable:")?);
+/// Parses the text of `/proc/meminfo` (`system`), and applies the container's limit.
+fn parse_memory_sizes(system: &str, container: Option<u64>) -> Option<Memory> {
+    let limit = container.unwrap_or(u64::MAX);
+    let (total, available) = (meminfo_bytes(system, "MemTotal:")?, meminfo_bytes(system, "MemAvailable:")?);
     Some(Memory { total_bytes: total.min(limit), available_bytes: available.min(limit) })
 }
 
@@ -121,9 +114,8 @@ mod tests {
         let system = "MemTotal:        8123456 kB\nMemFree:          123456 kB\nMemAvailable:    4000000 kB\n";
         let whole = Memory { total_bytes: 8_123_456 << 10, available_bytes: 4_000_000 << 10 };
         assert_eq!(parse_memory_sizes(system, None), Some(whole));
-        assert_eq!(parse_memory_sizes(system, Some("max\n")), Some(whole));
         let small = Memory { total_bytes: 256 * MIB, available_bytes: 256 * MIB };
-        assert_eq!(parse_memory_sizes(system, Some("268435456\n")), Some(small));
+        assert_eq!(parse_memory_sizes(system, Some(256 * MIB)), Some(small));
         assert_eq!(parse_memory_sizes("MemTotal: a lot", None), None);
         assert_eq!(check_memory(small).verdict, Verdict::Problem);
         assert_eq!(check_memory(whole).verdict, Verdict::Ok);

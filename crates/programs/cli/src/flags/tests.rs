@@ -66,7 +66,7 @@ fn every_host_and_gateway_flag_sets_an_option() {
                 --container-pod-spec=a --route-login-url=a \
                 --openai-url=a --openai-key=a --anthropic-url=a --anthropic-key=a --livekit-url=a --livekit-key=a \
                 --smtp-listen=a --smtp-tls-cert=a --smtp-tls-key=a --mail-domains=a --mail-relay=a --mail-per-hour=a \
-                --mail-relay-connections=a --model-drain=a --idle-timeout=a \
+                --mail-relay-connections=a --model-drain=a --idle-timeout=a --memory-mib=a \
                 --livekit-secret=a --meshagent-tool-timeout=a";
     let Command::Gateway(gateway) = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap().command
     else {

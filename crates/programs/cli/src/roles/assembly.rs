@@ -70,6 +70,7 @@ impl Assembly {
             revocations: revocations.subscribe(),
             closing,
             finishing: gateway.finishing(),
+            memory: gateway.memory(),
             tls: false,
             meter: Arc::new(conclave_edge::Unmetered),
             outgoing: Arc::new(Outgoing::new(edges_config.outgoing.clone())),

@@ -82,7 +82,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let told = shutdown_signal();
     let stop = CancellationToken::new();
     let network = network_to_hosts(node_tls.as_ref())?;
-    let memory_bytes = crate::memory::default_budget_bytes(plan.hosts.len() + 1);
+    let memory_bytes = crate::memory::default_gateway_bytes(plan.hosts.len() + 1);
     let options = GatewayOptions { network, objects, memory_bytes, ..GatewayOptions::default() };
     let parts = |options| Parts::new(plan.hosts.clone(), token.clone(), options);
     let mut node = worker::Node::new(parts(options.clone()), &config.edges, &config.jobs, stop.clone())?;

@@ -47,7 +47,8 @@ async fn run_node(service: &str, config: WorkerConfig, tables: Option<TableOptio
     let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
     let token = config.token.preferred().clone();
     let stop = CancellationToken::new();
-    let options = GatewayOptions { network, objects, ..GatewayOptions::default() };
+    let memory_bytes = crate::memory::default_gateway_bytes(1);
+    let options = GatewayOptions { network, objects, memory_bytes, ..GatewayOptions::default() };
     let mut node = Node::new(Parts::new(hosts, token, options), &config.edges, &config.jobs, stop.clone())?;
     node.runs_jobs = tables.is_none();
     let mut sources = match tables {

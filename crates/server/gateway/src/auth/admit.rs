@@ -92,8 +92,9 @@ where
             };
             match caller.await {
                 Ok(mut caller) => {
-                    caller.is_continuation = head.extensions.get::<FromThisProcess>().is_some()
-                        && head.headers.contains_key(CONTINUATION_HEADER);
+                    caller.is_in_this_process = head.extensions.get::<FromThisProcess>().is_some();
+                    caller.is_continuation =
+                        caller.is_in_this_process && head.headers.contains_key(CONTINUATION_HEADER);
                     head.extensions.insert(caller);
                     inner.call(Request::from_parts(head, body)).await
                 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use conclave_access::{Credential, Identity};
 use conclave_auth::{CLAIMS_HEADER, Claims, RootKey};
+use conclave_budget::Footprint;
 use conclave_cluster::{ClusterToken, TableWatch};
 use conclave_network::Peer;
 use conclave_proto::status::ApiError;
@@ -41,6 +42,10 @@ pub struct Caller {
     pub peer: Peer,
     /// True if the call continues a request that is already counted.
     pub is_continuation: bool,
+    /// True if an edge or a worker calls over an in-memory connection.
+    pub is_in_this_process: bool,
+    /// The memory of the request in which the caller was verified.
+    pub footprint: Footprint,
     signer: ClaimsSigner,
 }
 
@@ -67,7 +72,9 @@ impl Caller {
     ) -> Caller {
         let claims = identity.claims.clone();
         let shared = Shared { secret, identity: Mutex::new(identity), renewed: Notify::new(), clock, revocations };
-        Caller { claims, peer: Peer::current(), is_continuation: false, signer: ClaimsSigner(Arc::new(shared)) }
+        let (footprint, signer) = (Footprint::current(), ClaimsSigner(Arc::new(shared)));
+        footprint.assign(claims.project.as_str(), claims.participant.as_str());
+        Caller { claims, peer: Peer::current(), is_continuation: false, is_in_this_process: false, footprint, signer }
     }
 
     /// Returns a caller for tests, whose credential is never revoked.

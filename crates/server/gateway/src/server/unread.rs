@@ -28,6 +28,13 @@ pub fn discard_if_unread(request: Request<Incoming>) -> Request<Body> {
     }
 }
 
+/// Reads and drops the rest of a refused body, in a task of its own.
+pub fn discard(mut body: Body) {
+    if let Ok(runtime) = Handle::try_current() {
+        runtime.spawn(timeout(DISCARD_TIME, async move { while let Some(Ok(_)) = body.frame().await {} }));
+    }
+}
+
 struct Watched {
     /// Present until the drop.
     body: Option<Incoming>,
@@ -56,9 +63,9 @@ impl Drop for Watched {
     fn drop(&mut self) {
         if !self.is_read
             && !self.is_end_stream()
-            && let (Some(mut body), Ok(runtime)) = (self.body.take(), Handle::try_current())
+            && let Some(body) = self.body.take()
         {
-            runtime.spawn(timeout(DISCARD_TIME, async move { while let Some(Ok(_)) = body.frame().await {} }));
+            discard(Body::new(body));
         }
     }
 }

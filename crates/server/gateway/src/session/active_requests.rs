@@ -16,10 +16,10 @@
 //! subscription or participant has ended, so that the client can send the request again.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_budget::{Charge, Footprint};
 use conclave_proto::envelope::NO_CREATE;
 use conclave_proto::envelope::{
     Body, ClientEnvelope, body, override_after_revision, peek_resource_name, resubscribe, with_added_credit,
@@ -32,7 +32,6 @@ use conclave_types::limits::MAX_SUBSCRIPTIONS;
 use prost::{Message, encoding};
 
 use crate::frames::{framed, prefixed};
-use crate::retained::ResendMemoryBudget;
 
 /// Maximum total size of the Subscribe and AttachParticipant requests that the gateway keeps for one session. A
 /// Subscribe holds only a resource name and an optional state vector, so normal sessions stay far below this limit.
@@ -54,8 +53,8 @@ pub struct ActiveRequests {
     /// more.
     subscriptions: BTreeMap<u64, Subscription>,
     participant: Option<Kept>,
-    bytes: usize,
-    budget: Arc<ResendMemoryBudget>,
+    /// Counts the kept frames.
+    charge: Charge,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,8 +106,13 @@ pub struct Resumed {
 }
 
 impl ActiveRequests {
-    pub fn new(budget: Arc<ResendMemoryBudget>) -> Self {
-        ActiveRequests { asked: BTreeMap::new(), subscriptions: BTreeMap::new(), participant: None, bytes: 0, budget }
+    pub fn new(footprint: &Footprint) -> Self {
+        ActiveRequests {
+            asked: BTreeMap::new(),
+            subscriptions: BTreeMap::new(),
+            participant: None,
+            charge: footprint.kept(),
+        }
     }
 
     /// Records a client frame that is about to be sent to the host.
@@ -269,17 +273,16 @@ impl ActiveRequests {
 
     fn keep(&mut self, frame: &[u8]) -> Kept {
         let frame = Bytes::from(without_sequence(frame).expect(READ_BEFORE));
-        if self.bytes + frame.len() > BYTES_LIMIT || !self.budget.reserve_bytes_for_stream(frame.len()) {
+        let bytes = self.charge.bytes() + frame.len();
+        if bytes > BYTES_LIMIT || self.charge.try_set(bytes).is_err() {
             return Kept::Forgotten;
         }
-        self.bytes += frame.len();
         Kept::Frame(frame)
     }
 
     fn release(&mut self, kept: &Kept) {
         if let Kept::Frame(frame) = kept {
-            self.bytes -= frame.len();
-            self.budget.release_long_lived_bytes(frame.len());
+            self.charge.set(self.charge.bytes() - frame.len());
         }
     }
 }
@@ -292,12 +295,6 @@ impl Asked {
         let body = Some(client_frame::Body::Credit(Credit { events: self.credit }));
         let frame = ClientFrame { subscription, body, ..Default::default() };
         (self.credit > 0).then(|| prefixed(&frame.encode_to_vec()))
-    }
-}
-
-impl Drop for ActiveRequests {
-    fn drop(&mut self) {
-        self.budget.release_long_lived_bytes(self.bytes);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Attaches a session to the leader of its shard: sends Hello and waits for Welcome.
 
 use bytes::Bytes;
+use conclave_budget::Footprint;
 use conclave_proto::envelope::{ServerEnvelope, body};
 use conclave_proto::status::ApiError;
 use conclave_types::ShardId;
@@ -23,6 +24,7 @@ pub const MAX_HOST_FRAME_BYTES: usize = 40 << 20;
 pub struct Attaching<'a> {
     pub core: &'a Core,
     pub onward: &'a Onward,
+    pub footprint: &'a Footprint,
     pub shard: ShardId,
 }
 
@@ -72,7 +74,7 @@ impl Attaching<'_> {
         if let Some(status) = wire::status_of(&head.headers) {
             return Err(Failed::ended(Some(status)));
         }
-        let mut deframer = Deframer::new(MAX_HOST_FRAME_BYTES);
+        let mut deframer = Deframer::new(MAX_HOST_FRAME_BYTES).counted(self.footprint.kept());
         loop {
             match wire::read(&mut body).await {
                 Read::Data(bytes) => {

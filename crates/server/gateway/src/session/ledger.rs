@@ -5,12 +5,10 @@
 //! forwards the reply, so a second reply matches no frame and is dropped.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_budget::{Charge, Footprint};
 use conclave_types::limits::{MAX_UNACKNOWLEDGED_BYTES, MAX_UNACKNOWLEDGED_FRAMES};
-
-use crate::retained::ResendMemoryBudget;
 
 /// Limits on the number and total size of a session's unanswered frames. Durable writes and all other frames are
 /// counted separately (see [`FrameClass`]). When either limit is reached, the gateway stops reading from the client.
@@ -44,7 +42,6 @@ struct Load {
     bytes: usize,
 }
 
-#[derive(Debug)]
 pub struct Ledger {
     /// The client's frames, in ascending order of sequence number. Answered frames are removed from the front, so the
     /// first frame is always unanswered.
@@ -54,20 +51,22 @@ pub struct Ledger {
     durable: Load,
     transient: Load,
     highest: u64,
-    budget: Arc<ResendMemoryBudget>,
+    footprint: Footprint,
+    charge: Charge,
 }
 
 impl Ledger {
     /// Creates an empty list of unanswered frames. `sent` is the highest sequence number that the client used on
     /// earlier streams of the same session.
-    pub fn new(sent: u64, budget: Arc<ResendMemoryBudget>) -> Self {
+    pub fn new(sent: u64, footprint: &Footprint) -> Self {
         Ledger {
             frames: VecDeque::new(),
             answered: 0,
             durable: Load::default(),
             transient: Load::default(),
             highest: sent,
-            budget,
+            footprint: footprint.clone(),
+            charge: footprint.kept(),
         }
     }
 
@@ -78,7 +77,7 @@ impl Ledger {
             return false;
         }
         self.highest = self.highest.max(sequence);
-        self.budget.take(frame.len());
+        self.charge.set(self.charge.bytes() + frame.len());
         let load = self.load(class);
         load.frames += 1;
         load.bytes += frame.len();
@@ -95,7 +94,7 @@ impl Ledger {
         let class = entry.class;
         let Some(frame) = &mut entry.frame else { return };
         *frame = [&frame[..], ending].concat().into();
-        self.budget.take(ending.len());
+        self.charge.set(self.charge.bytes() + ending.len());
         self.load(class).bytes += ending.len();
     }
 
@@ -106,7 +105,7 @@ impl Ledger {
         let entry = &mut self.frames[position];
         let class = entry.class;
         let frame = entry.frame.take()?;
-        self.budget.release(frame.len());
+        self.charge.set(self.charge.bytes() - frame.len());
         let load = self.load(class);
         load.frames -= 1;
         load.bytes -= frame.len();
@@ -126,10 +125,10 @@ impl Ledger {
     }
 
     /// True if the gateway may read more frames from the client. Always true for a session without unanswered frames.
-    /// This exception lets the session progress even while other sessions use up the shared memory budget.
+    /// This exception lets the session progress even while other sessions use up its share of the memory.
     pub fn has_room(&self) -> bool {
         let fits = |load: Load| load.frames < FRAMES_LIMIT && load.bytes < BYTES_LIMIT;
-        fits(self.durable) && fits(self.transient) && (self.frames.is_empty() || self.budget.has_room())
+        fits(self.durable) && fits(self.transient) && (self.frames.is_empty() || self.footprint.may_read_ahead())
     }
 
     #[cfg(test)]
@@ -171,14 +170,10 @@ impl Ledger {
     }
 }
 
-impl Drop for Ledger {
-    fn drop(&mut self) {
-        self.budget.release(self.durable.bytes + self.transient.bytes);
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use conclave_budget::Memory;
+
     use super::*;
 
     fn frame(sequence: u64) -> Bytes {
@@ -186,7 +181,7 @@ mod tests {
     }
 
     fn ledger() -> Ledger {
-        Ledger::new(0, ResendMemoryBudget::new(1 << 20))
+        Ledger::new(0, &Footprint::default())
     }
 
     #[test]
@@ -229,7 +224,7 @@ mod tests {
         assert_eq!(owed, [Bytes::from([frame(1), frame(9)].concat()), frame(2)]);
         assert!(ledger.answer(1).is_some() && ledger.answer(2).is_some());
         ledger.append(1, &frame(9));
-        assert_eq!((ledger.transient.bytes, ledger.budget.used_bytes()), (0, 0));
+        assert_eq!((ledger.transient.bytes, ledger.charge.bytes()), (0, 0));
     }
 
     #[test]
@@ -276,18 +271,23 @@ mod tests {
 
     #[test]
     fn sessions_share_one_memory_budget_for_unanswered_frames_and_release_it() {
-        let budget = ResendMemoryBudget::new(10);
-        let mut greedy = Ledger::new(0, budget.clone());
-        greedy.keep(1, FrameClass::Durable, Bytes::from(vec![0; 12]));
-        let mut other = Ledger::new(0, budget.clone());
+        let memory = Memory::new(1 << 20);
+        let ledger_of = |participant| {
+            let footprint = Footprint::new(&memory, None);
+            footprint.assign("demo", participant);
+            Ledger::new(0, &footprint)
+        };
+        let [mut greedy, mut other, mut colleague] = ["eve", "eve", "ada"].map(ledger_of);
+        greedy.keep(1, FrameClass::Durable, Bytes::from(vec![0; 512 << 10]));
         assert!(!greedy.has_room());
         assert!(other.has_room(), "a session that keeps nothing is always read");
-        other.keep(1, FrameClass::Durable, frame(1));
-        assert!(!other.has_room());
+        other.keep(1, FrameClass::Durable, Bytes::from(vec![0; 8 << 10]));
+        colleague.keep(1, FrameClass::Durable, frame(1));
+        assert!(!other.has_room() && colleague.has_room());
         drop(greedy);
         assert!(other.has_room());
-        assert_eq!(budget.used_bytes(), 8);
+        assert_eq!(memory.budget().used(), 8 << 10);
         other.answer(1);
-        assert_eq!(budget.used_bytes(), 0);
+        assert_eq!(memory.budget().used(), 0);
     }
 }

@@ -108,11 +108,13 @@ impl<'a> Relay<'a> {
                 && self.to_host.is_empty()
                 && self.to_client.len() < MAX_UNSENT_PARTS
                 && self.session.ledger.has_room();
+            // Only the host's frames are large, and they are first in the queue.
+            let unsent_bytes = self.to_client.iter().take(2).map(Bytes::len).sum();
             tokio::select! {
                 biased;
                 () = self.tickets.turn(), if is_waiting => self.tickets.start(),
-                permit = client_sender.reserve(), if !self.to_client.is_empty() => match permit {
-                    Ok(permit) => permit.send(Part::Data(self.to_client.pop_front().expect("just seen"))),
+                slot = client_sender.reserve(unsent_bytes), if !self.to_client.is_empty() => match slot {
+                    Ok(slot) => slot.send(self.to_client.pop_front().expect("just seen")),
                     Err(_) => return Err(Stopped::End(End::ClientGone)),
                 },
                 read = wire::read(&mut self.host.body), if self.to_client.is_empty() => self.handle_read_from_host(read)?,
@@ -175,6 +177,7 @@ impl<'a> Relay<'a> {
         let ledger = &self.session.ledger;
         self.to_client.extend(self.client.meter.refused.take_if(|_| !ledger.has_unanswered_durable_frame()));
         let run = self.client.meter.admit(run);
+        self.client.unforwarded.set(self.client.meter.delayed_bytes());
         self.session.instruments.frames_in.add(run.messages().count() as u64);
         let run = if self.session.levels.is_upgrading() { self.reject_unsupported_methods(run) } else { run };
         for message in run.messages() {

@@ -22,7 +22,7 @@ use super::element::Mark;
 use super::watch_key::WatchKey;
 
 /// Size of an inbox at which its watcher has to go on alone. The inboxes of an audience share their bytes.
-const MAX_INBOX_BYTES: usize = 1 << 20;
+pub const MAX_INBOX_BYTES: usize = 1 << 20;
 /// The shared stream is read only while the inbox of its fastest watcher is smaller than this.
 const HUNGRY_BELOW_BYTES: usize = 128 << 10;
 

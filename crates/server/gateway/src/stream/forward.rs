@@ -8,18 +8,17 @@ use bytes::Bytes;
 use conclave_proto::envelope::peek_revision;
 use conclave_proto::status::ApiError;
 use prost::Message;
-use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use super::audience::{Dismissal, Member, OwnStream, SharedBatch};
+use super::audience::{Dismissal, MAX_INBOX_BYTES, Member, OwnStream, SharedBatch};
 use super::element::Element;
 use super::shared::SharedStream;
 use super::upstream::Upstream;
 use super::{CLIENT_GONE, StreamCall};
 use crate::frames::{PREFIX_BYTES, Run, framed};
+use crate::output::{ClientGone, ToClient};
 use crate::retry_loop::{Failed, RetryLoop};
-use crate::wire::Part;
 
 /// Time for which a watcher that is ahead of the shared stream leaves its own stream unread.
 const MARK_WAIT: Duration = Duration::from_millis(50);
@@ -33,12 +32,18 @@ pub enum Stopped {
     Unshared,
 }
 
+impl From<ClientGone> for Stopped {
+    fn from(ClientGone: ClientGone) -> Stopped {
+        Stopped::Ended(Status::cancelled(CLIENT_GONE))
+    }
+}
+
 /// The forwarding of one stream that a host has accepted.
 pub struct Forwarding<'a, 'call> {
     pub call: &'a mut StreamCall<'call>,
     /// `None` if the stream cannot be shared.
     pub member: Option<&'a Member<'call>>,
-    pub to_client: &'a mpsc::Sender<Part>,
+    pub to_client: &'a ToClient,
     /// True if the client must not notice that this stream is new.
     pub hides_live: bool,
     /// True once the host has sent a response.
@@ -141,11 +146,11 @@ impl Forwarding<'_, '_> {
         };
         self.call.revision = batch.revision.max(cursor);
         self.call.account.sent(response.len());
-        self.send(response).await
+        Ok(self.to_client.send_shared(response, MAX_INBOX_BYTES).await?)
     }
 
     async fn send(&self, responses: Bytes) -> Result<(), Stopped> {
-        self.to_client.send(Part::Data(responses)).await.map_err(|_| Stopped::Ended(Status::cancelled(CLIENT_GONE)))
+        Ok(self.to_client.send(responses).await?)
     }
 
     fn broken_protocol(&self, error: &dyn std::fmt::Display) -> Stopped {

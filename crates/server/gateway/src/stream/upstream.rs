@@ -1,5 +1,6 @@
 //! An open server stream from a host.
 
+use conclave_budget::Footprint;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -17,8 +18,9 @@ pub struct Upstream {
 }
 
 impl Upstream {
-    pub fn new(host: ShardHost, body: Body, guard: OpenStreamGuard) -> Self {
-        Upstream { host, body, deframer: Deframer::new(MAX_HOST_FRAME_BYTES), _guard: guard }
+    pub fn new(host: ShardHost, body: Body, guard: OpenStreamGuard, footprint: &Footprint) -> Self {
+        let deframer = Deframer::new(MAX_HOST_FRAME_BYTES).counted(footprint.kept());
+        Upstream { host, body, deframer, _guard: guard }
     }
 
     /// Returns the responses that the next chunk completes, or the final status, which a broken stream lacks. Dropping

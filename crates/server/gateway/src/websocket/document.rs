@@ -62,10 +62,16 @@ async fn talk<E: EditorConnection>(
     // in one `PushUpdate` request. Such a message waits in the variable `large` until this editor gets the single
     // permit of the semaphore `turns`.
     let mut large = None;
+    // The parts of a large message stay in memory until the editor is ready for the next.
+    let (mut unpushed, mut incomplete) = (link.footprint.kept(), link.footprint.kept());
     let mut turns = PollSemaphore::new(ctx.core.large_messages.clone());
     loop {
         editor.settle(&mut out);
         link.put(out.to_room.drain(..));
+        incomplete.set(editor.incomplete_bytes());
+        if editor.is_ready() {
+            unpushed.set(0);
+        }
         if !is_there {
             return Ok(());
         }
@@ -95,7 +101,9 @@ async fn talk<E: EditorConnection>(
                 }
             }
             Some((bytes, turn)) = acquire_large_message_permit(&mut large, &mut turns) => {
+                let size = bytes.len();
                 (editor, out) = process_large_message(turn, E::message, editor, bytes, out).await?;
+                unpushed.set(size);
             }
             frames = link.turn() => match frames {
                 Ok(frames) => {

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_budget::{Charge, Footprint};
 use conclave_types::limits::UPDATE_PART_BYTES;
 use conclave_y_protocols::message::PONG;
 use conclave_y_protocols::{Close, Credentials, Dialect, Message, MessageError, Provider};
@@ -59,6 +60,9 @@ pub async fn serve(ctx: Arc<SocketContext>, room: &str, socket: Socket) {
 /// document, if any.
 type Left = (Dialect, Option<Close>);
 
+/// A document's messages for the editor, which count while they wait for the socket.
+type Outgoing = (Vec<Vec<u8>>, Charge);
+
 struct Serving<'a> {
     ctx: Arc<SocketContext>,
     room: &'a str,
@@ -75,8 +79,8 @@ struct Serving<'a> {
     tasks: JoinSet<Left>,
     /// Semaphore that limits this socket to `LARGE_MESSAGES` large messages at a time.
     large: Arc<Semaphore>,
-    to_socket: mpsc::Sender<Vec<Vec<u8>>>,
-    from_documents: mpsc::Receiver<Vec<Vec<u8>>>,
+    to_socket: mpsc::Sender<Outgoing>,
+    from_documents: mpsc::Receiver<Outgoing>,
     /// Version of the editor's Hocuspocus client library, as stated in the editor's latest authentication message.
     provider: Provider,
     /// True once any token on this socket was accepted.
@@ -114,9 +118,10 @@ impl Serving<'_> {
                     let held = self.held.take();
                     held.into_iter().zip(room).for_each(|((inbox, bytes), room)| inbox.put(bytes, room));
                 }
-                Some(mut messages) = self.from_documents.recv() => {
+                Some((mut messages, charge)) = self.from_documents.recv() => {
+                    drop(charge);
                     // Batch all queued messages into one write.
-                    while let Ok(more) = self.from_documents.try_recv() {
+                    while let Ok((more, _)) = self.from_documents.try_recv() {
                         messages.extend(more);
                     }
                     self.write(messages).await?;
@@ -230,7 +235,7 @@ impl Serving<'_> {
     fn spawn(&mut self, name: &str, dialect: Dialect, admitted: Admitted) {
         let (inbox, messages) = Inbox::new(self.large.clone());
         let caller = admitted.caller.clone();
-        let mut end = Share { messages, to_socket: self.to_socket.clone() };
+        let mut end = Share { messages, to_socket: self.to_socket.clone(), footprint: caller.footprint.clone() };
         let ctx = self.ctx.clone();
         let task = self.tasks.spawn(async move {
             let close = document::serve(&ctx, admitted, dialect.clone(), None, &mut end).await;
@@ -350,7 +355,8 @@ async fn reserve_space(held: Option<&(Inbox, Bytes)>) -> Option<QueuePermits> {
 /// One document's queues of incoming and outgoing messages, on a Hocuspocus socket that several documents share.
 struct Share {
     messages: mpsc::Receiver<Waiting>,
-    to_socket: mpsc::Sender<Vec<Vec<u8>>>,
+    to_socket: mpsc::Sender<Outgoing>,
+    footprint: Footprint,
 }
 
 impl EditorConnection for Share {
@@ -363,7 +369,8 @@ impl EditorConnection for Share {
     }
 
     async fn write(&mut self, messages: Vec<Vec<u8>>) -> Result<(), Gone> {
-        self.to_socket.send(messages).await.map_err(|_| Gone)
+        let charge = self.footprint.waiting().of(messages.iter().map(Vec::len).sum());
+        self.to_socket.send((messages, charge)).await.map_err(|_| Gone)
     }
 
     /// Checks that the WebSocket, which this document shares with other documents, is still open. Sends no ping,
@@ -460,7 +467,7 @@ mod tests {
         let large = Arc::new(Semaphore::new(LARGE_MESSAGES));
         let (one, messages) = Inbox::new(large.clone());
         let (other, _) = Inbox::new(large);
-        let mut share = Share { messages, to_socket: mpsc::channel(1).0 };
+        let mut share = Share { messages, to_socket: mpsc::channel(1).0, footprint: Footprint::default() };
         let bytes = Bytes::from(vec![7; UPDATE_PART_BYTES + 1]);
         let put = |inbox: &Inbox, bytes: &Bytes| {
             let room = inbox.reserve_space(bytes.len()).now_or_never().flatten();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use conclave_budget::{Charge, Footprint};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ClientFrame, ServerFrame};
 use http::HeaderMap;
@@ -27,10 +28,13 @@ const MAX_WAITING_BYTES: usize = 256 << 10;
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Link {
+    pub footprint: Footprint,
     to_session: mpsc::Sender<Part>,
     body: Body,
     deframer: Deframer,
     waiting: BytesMut,
+    /// Counts `waiting`.
+    charge: Charge,
 }
 
 impl Link {
@@ -40,7 +44,9 @@ impl Link {
         if let Some(status) = wire::status_of(&head.headers) {
             return Err(status);
         }
-        Ok(Link { to_session, body, deframer: Deframer::new(MAX_HOST_FRAME_BYTES), waiting: BytesMut::new() })
+        let footprint = caller.footprint.clone();
+        let deframer = Deframer::new(MAX_HOST_FRAME_BYTES).counted(footprint.kept());
+        Ok(Link { to_session, body, deframer, waiting: BytesMut::new(), charge: footprint.kept(), footprint })
     }
 
     /// Queues frames for the session.
@@ -48,6 +54,7 @@ impl Link {
         for frame in frames {
             self.waiting.extend_from_slice(&framed(&frame));
         }
+        self.charge.set(self.waiting.len());
     }
 
     pub fn is_full(&self) -> bool {
@@ -57,10 +64,11 @@ impl Link {
     /// Sends queued frames and returns the next frames from the session. Cancel-safe.
     pub async fn turn(&mut self) -> Result<Vec<ServerFrame>, Status> {
         let read = loop {
+            self.charge.set(self.waiting.len());
             let waits = !self.waiting.is_empty();
             tokio::select! {
                 permit = self.to_session.reserve(), if waits => match permit {
-                    Ok(permit) => permit.send(Part::Data(self.waiting.split().freeze())),
+                    Ok(permit) => permit.send(Part::Data(std::mem::take(&mut self.waiting).freeze())),
                     // The session has ended, so discard the unsent frames. The session's final gRPC status says why it
                     // ended.
                     Err(_) => self.waiting.clear(),

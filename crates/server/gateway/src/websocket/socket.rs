@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use conclave_network::Connection;
 use conclave_types::limits::{MAX_AWARENESS_BYTES, MAX_DOCUMENT_BYTES};
-use conclave_websocket::ReadError;
 pub use conclave_websocket::{Gone, PING_INTERVAL};
+use conclave_websocket::{ReadError, Upgrade};
 use conclave_y_protocols::Close;
 
 /// Maximum message size. The size fits a whole document, which an editor may send after editing offline, plus protocol
@@ -31,7 +30,12 @@ pub struct Socket(conclave_websocket::Socket);
 impl Socket {
     /// Creates a socket that accepts only small messages until [`trust`](Self::trust) is called, which happens once the
     /// peer has presented a valid token.
-    pub fn new(connection: impl Connection) -> Socket {
+    pub async fn accept(upgrade: Upgrade) -> Option<Socket> {
+        upgrade.socket(MAX_EARLY_MESSAGE_BYTES).await.map(Socket)
+    }
+
+    #[cfg(test)]
+    pub fn new(connection: impl conclave_network::Connection) -> Socket {
         Socket(conclave_websocket::Socket::new(connection, MAX_EARLY_MESSAGE_BYTES))
     }
 

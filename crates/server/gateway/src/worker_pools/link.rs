@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_budget::Footprint;
 use conclave_proto::internal::v1::{DrawItemsRequest, DrawItemsResponse};
 use prost::Message;
 use tokio::sync::mpsc;
@@ -43,14 +44,15 @@ struct Link {
 struct Dialer {
     core: Arc<Core>,
     onward: Onward,
+    footprint: Footprint,
     start: Bytes,
     news: mpsc::Sender<Envelope>,
 }
 
 impl Links {
-    pub fn new(core: Arc<Core>, onward: Onward, start: Bytes) -> Links {
+    pub fn new(core: Arc<Core>, onward: Onward, footprint: Footprint, start: Bytes) -> Links {
         let (sender, news) = mpsc::channel(1);
-        Links { dialer: Dialer { core, onward, start, news: sender }, links: BTreeMap::new(), news }
+        Links { dialer: Dialer { core, onward, footprint, start, news: sender }, links: BTreeMap::new(), news }
     }
 
     pub fn set_hosts(&mut self, hosts: BTreeMap<Arc<str>, ShardHost>) {
@@ -102,10 +104,11 @@ impl Dialer {
         if let refusal @ Some(_) = wire::status_of(response.headers()) {
             return Err(refusal);
         }
-        let mut upstream = Upstream::new(host.clone(), response.into_body(), guard);
+        let mut upstream = Upstream::new(host.clone(), response.into_body(), guard, &self.footprint);
         loop {
             for run in upstream.read().await? {
                 for message in run.messages() {
+                    let _undelivered = self.footprint.kept().of(message.len());
                     let response = DrawItemsResponse::decode(run.payload_bytes(message)).map_err(|_| None)?;
                     self.news
                         .send((host.address.clone(), requests.clone(), News::Response(response)))

@@ -96,13 +96,18 @@ impl Front {
 
     /// Announces that host `number` leads all shards in `term`.
     pub fn announce(&self, number: usize, term: u64) {
+        self.announce_only(0..SHARDS as u16, number, term);
+    }
+
+    /// Announces that host `number` leads these shards in `term`, and that no host leads the others.
+    pub fn announce_only(&self, shards: impl IntoIterator<Item = u16>, number: usize, term: u64) {
         let hint = |shard: u16| LeaderHint {
             shard: ShardId(shard),
             term,
             replica: ReplicaId(u64::from(shard) * 10 + number as u64 + 1),
             address: self.hosts[number].clone(),
         };
-        self.leaders.send_replace(Arc::new((0..SHARDS as u16).map(hint).collect()));
+        self.leaders.send_replace(Arc::new(shards.into_iter().map(hint).collect()));
     }
 
     pub async fn channel(&self) -> Channel {
@@ -145,10 +150,18 @@ pub fn token() -> String {
     signed(6, Duration::from_secs(3_600))
 }
 
+pub fn token_of(participant: &str) -> String {
+    signed_for(participant, 6, Duration::from_secs(3_600))
+}
+
 pub fn signed(secret: u8, lifetime: Duration) -> String {
+    signed_for("ada", secret, lifetime)
+}
+
+fn signed_for(participant: &str, secret: u8, lifetime: Duration) -> String {
     let project = "demo".parse().unwrap();
     let key = conclave_auth::TokenKey { kid: "first".to_owned(), project, secret: Arc::from([secret; 32]) };
-    let participant = "ada".parse().unwrap();
+    let participant = participant.parse().unwrap();
     let (rooms, rights) = (AccessibleRooms::All, Rights::admin());
     let spec = NewTokenContents { participant, role: Role::User, rooms, rights, lifetime };
     // Backdate the token by ten seconds, so that a token with a short lifetime is already expired.

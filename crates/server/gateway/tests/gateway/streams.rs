@@ -53,7 +53,7 @@ impl Fixture {
     }
 }
 
-fn messages(revision: u64, body: Bytes) -> FollowMessagesResponse {
+pub fn messages(revision: u64, body: Bytes) -> FollowMessagesResponse {
     let message = Message { body, ..Default::default() };
     let events = [Event { revision, kind: Some(event::Kind::Message(message)), ..Default::default() }];
     let body = Some(follow_messages_response::Body::EventBatch(EventBatch::of(&events)));

@@ -59,6 +59,10 @@ impl OutgoingUpdates {
         self.waiting.iter().any(|update| update.len() > UPDATE_PART_BYTES)
     }
 
+    pub fn incomplete_bytes(&self) -> usize {
+        self.parts.len()
+    }
+
     /// Takes the queued updates for the editor. Small updates are merged, and large ones are split.
     pub fn tell(&mut self) -> Vec<Bytes> {
         let gathered = gather(&self.waiting, MAX_GATHERED_BYTES).into_iter();

@@ -92,7 +92,7 @@ fn is_from_other_site(Visit { head, .. }: &Visit) -> bool {
 }
 
 async fn by_form(visit: &Visit, body: Body) -> Result<Response<Body>> {
-    let (form, _permit) = visit.read(body, MAX_FORM_BYTES).await?;
+    let form = web::read_body(body, MAX_FORM_BYTES).await?;
     let field = |name: &str| form_urlencoded::parse(&form).find(|(key, _)| key == name).unwrap_or_default().1;
     let credential = conclave_types::text::trim_invisible(&field("token")).to_owned();
     if verify(visit, &credential).await?.is_some_and(|caller| caller.room.is_none()) {

@@ -3,7 +3,7 @@
 mod published;
 mod upload;
 
-use conclave_edge::Body;
+use conclave_edge::{Body, web};
 use conclave_proto::v1::{RouteRule, ServicePort};
 use conclave_records::requests::{VALIDATION_METHOD, VALIDATION_SECRET};
 use conclave_webhooks::Verified;
@@ -31,16 +31,16 @@ pub async fn answer(mut visit: Box<Visit>, rule: &RouteRule, number: u32, mut bo
     let prefix = if rule.strip_prefix { rule.path.as_str() } else { "" };
     let path = below(&visit.path, prefix).unwrap_or_default().to_owned();
     let setting = |key| annotation(&port, &path, key).or(visit.route.annotations.get(key));
-    let mut signed = None;
+    let mut event_id = None;
     let audience = match setting(VALIDATION_METHOD).map(String::as_str) {
         None if port.public => Audience::Public,
         None | Some("cookie") => Audience::Members,
         Some("bearer" | "jwt") => Audience::Bearers,
         Some(sender) => {
-            let (bytes, permit) = visit.read(body, MAX_SIGNED_BYTES).await?;
+            let bytes = web::read_body(body, MAX_SIGNED_BYTES).await?;
             match Box::pin(signature::verify(&visit, sender, setting(VALIDATION_SECRET), &bytes)).await? {
                 Verified::Challenge(text) => return Ok(plain_text(text)),
-                Verified::Event(id) => signed = Some((id, permit)),
+                Verified::Event(id) => event_id = id,
             }
             body = Body::new(Full::new(bytes));
             Audience::Public
@@ -52,7 +52,7 @@ pub async fn answer(mut visit: Box<Visit>, rule: &RouteRule, number: u32, mut bo
         room.ports.lock().insert(number, published.clone());
     }
     match annotation(&port, &path, QUEUE_ANNOTATION) {
-        Some(queue) => Box::pin(queue::send_wrapped(&visit, queue, body, signed.and_then(|(id, _)| id))).await,
+        Some(queue) => Box::pin(queue::send_wrapped(&visit, queue, body, event_id)).await,
         None => Box::pin(pass_on(visit, &published, prefix, body)).await,
     }
 }

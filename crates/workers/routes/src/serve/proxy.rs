@@ -72,7 +72,7 @@ pub async fn send_outside(visit: &Visit, request: Request<Body>) -> Result<Respo
     Box::pin(visit.shared.edge.require_effects()).await?;
     let (mut head, body) = request.into_parts();
     head.headers.remove(HOST);
-    let (body, _permit) = visit.read(body, MAX_EXTERNAL_BODY_BYTES).await?;
+    let body = web::read_body(body, MAX_EXTERNAL_BODY_BYTES).await?;
     Box::pin(visit.shared.edge.outgoing().open(Request::from_parts(head, body))).await.map_err(|error| match error {
         OutgoingError::AddressRefused { .. } => {
             Failure::new(StatusCode::BAD_GATEWAY, "the setting gateway.outgoing_allow excludes the service's address")

@@ -21,7 +21,7 @@ pub async fn send(visit: &Visit, queue: &str, body: Body) -> Result<Response<Bod
     if visit.head.method != Method::POST {
         return Ok(wrong_method("POST"));
     }
-    let (body, _permit) = visit.read(body, MAX_ITEM_BYTES).await?;
+    let body = web::read_body(body, MAX_ITEM_BYTES).await?;
     // The gateway counts the bytes of a call with the visitor's credential.
     if visit.caller.is_none() {
         visit.account.received(body.len());
@@ -32,7 +32,7 @@ pub async fn send(visit: &Visit, queue: &str, body: Body) -> Result<Response<Bod
 
 /// Sends `{"body": TEXT}`, as the annotation of a service's port asks.
 pub async fn send_wrapped(visit: &Visit, queue: &str, body: Body, event_id: Option<String>) -> Result<Response<Body>> {
-    let (body, _permit) = visit.read(body, MAX_ITEM_BYTES).await?;
+    let body = web::read_body(body, MAX_ITEM_BYTES).await?;
     visit.account.received(body.len());
     let text = str::from_utf8(&body).map_err(|_| Failure::new(StatusCode::BAD_REQUEST, "the body must be UTF-8"))?;
     let body = json!({"body": text}).to_string();

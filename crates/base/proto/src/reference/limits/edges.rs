@@ -3,7 +3,35 @@
 use super::source::Section;
 use super::source::Unit::*;
 
-pub(super) const SECTIONS: &[Section] = &[HTTP_AND_WEBSOCKET, MODELS, AGENTS, MESHAGENT, PARC];
+pub(super) const SECTIONS: &[Section] = &[GATEWAY, HTTP_AND_WEBSOCKET, MODELS, AGENTS, MESHAGENT, PARC];
+
+const GATEWAY: Section = Section {
+    title: "Gateways",
+    notes: &[
+        "The first four are limits for one participant, to which others may add 60%.",
+        "The memory of a gateway is [`gateway.memory_mib`](options.md).",
+        "Beyond its [share](tenants.md#shares) of these, a caller gets `OVERLOADED`.",
+    ],
+    crates: &[
+        (
+            "server/gateway",
+            &[
+                ("options.rs", "max_calls", Count, "calls at a gateway"),
+                ("options.rs", "max_waiting_calls", Count, "waiting calls at a gateway, such as `ReceiveItems`"),
+                ("options.rs", "max_streams", Count, "streams at a gateway"),
+                ("options.rs", "max_sessions", Count, "sessions at a gateway"),
+                (
+                    "collect.rs",
+                    "MAX_STREAM_REQUEST_BYTES",
+                    Bytes,
+                    "`Hello`, and a stream's request except `OpenDocument`",
+                ),
+                ("server.rs", "HTTP1_BUFFER_BYTES", Bytes, "the head of an HTTP/1 request"),
+            ],
+        ),
+        ("base/budget", &[("memory.rs", "STALLED_AFTER", Time, "pause of a client while memory is short")]),
+    ],
+};
 
 const HTTP_AND_WEBSOCKET: Section = Section {
     title: "HTTP and WebSocket",
@@ -22,6 +50,7 @@ const HTTP_AND_WEBSOCKET: Section = Section {
             &[
                 ("web/body.rs", "BODY_TIMEOUT", Time, "time for a request's body to arrive"),
                 ("files.rs", "MAX_TRANSFERS", Count, "file transfers at a gateway"),
+                ("files.rs", "TRANSFER_BYTES", Bytes, "memory that counts for a file transfer"),
                 ("files.rs", "IDLE_TIMEOUT", Time, "pause of a file transfer"),
             ],
         ),
@@ -37,7 +66,6 @@ const MODELS: Section = Section {
         &[
             ("limits.rs", "MAX_MESSAGE_BYTES", Bytes, "a request, a message or an event"),
             ("limits.rs", "MAX_ANSWER_BYTES", Bytes, "a JSON answer"),
-            ("limits.rs", "MAX_BODIES_BYTES", Bytes, "all waiting requests at a gateway"),
             ("limits.rs", "SILENCE_TIMEOUT", Time, "silence of a provider over HTTP"),
             ("limits.rs", "MAX_LIFETIME", Time, "a request or a WebSocket"),
             ("socket/calls.rs", "MAX_CALLS", Count, "open responses of a WebSocket"),

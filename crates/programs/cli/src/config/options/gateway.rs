@@ -125,6 +125,19 @@ pub static GATEWAY_LOG_FORMAT: Spec = Spec {
     since: "0.1.0",
 };
 
+pub static GATEWAY_MEMORY_MIB: Spec = Spec {
+    section: Section::Gateway,
+    name: "memory_mib",
+    flag: "memory-mib",
+    value_name: "MIB",
+    kind: Kind::Integer,
+    meaning: "Memory for requests, waiting output and caches, in MiB: 64 to 1048576. Without it, a quarter of the \
+              container's limit, or else of the machine's memory, but then at most 384.",
+    default: None,
+    example: "256",
+    since: "0.5.0",
+};
+
 pub static GATEWAY_IDLE_TIMEOUT: Spec = Spec {
     section: Section::Gateway,
     name: "idle_timeout",

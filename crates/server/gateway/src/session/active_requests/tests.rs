@@ -11,7 +11,7 @@ const ATTACHED: Option<Body<'static>> = Some(Body { field: body::ATTACH_PARTICIP
 const FAILED: Option<Body<'static>> = Some(Body { field: body::STATUS, message: &[] });
 
 fn active_requests() -> ActiveRequests {
-    ActiveRequests::new(ResendMemoryBudget::new(1 << 20))
+    ActiveRequests::new(&Footprint::default())
 }
 
 fn subscribe(resource: &str, after_revision: u64) -> Asked {
@@ -122,8 +122,7 @@ fn request_cancelled_before_its_reply_is_not_resent_to_a_new_host() {
 
 #[test]
 fn repeated_flow_control_credits_are_summed_without_using_more_memory() {
-    let budget = ResendMemoryBudget::new(1 << 20);
-    let mut active_requests = ActiveRequests::new(budget.clone());
+    let mut active_requests = active_requests();
     let credit = |events| Asked::Credit(Credit { events });
     let with = |credit| {
         let resource = "rooms/lab/queues/jobs".to_owned();
@@ -131,12 +130,12 @@ fn repeated_flow_control_credits_are_summed_without_using_more_memory() {
     };
     begin(&mut active_requests, 1, 1, with(0));
     send(&mut active_requests, 0, 1, credit(5));
-    let kept = budget.used_bytes();
+    let kept = active_requests.charge.bytes();
     for _ in 0..20 {
         send(&mut active_requests, 0, 1, credit(1));
     }
     send(&mut active_requests, 0, 2, credit(9));
-    assert_eq!(budget.used_bytes(), kept);
+    assert_eq!(active_requests.charge.bytes(), kept);
     assert_eq!(resumed(&mut active_requests), [unnumbered(1, with(25))]);
     // Grant flow-control credit while the Subscribe is still unanswered. A failover before the reply must resend
     // the credit as a separate frame. A failover after the reply must send the credit inside the Subscribe frame.
@@ -155,7 +154,7 @@ fn repeated_flow_control_credits_are_summed_without_using_more_memory() {
     assert_eq!(active_requests.resume().credit, Vec::<Bytes>::new());
     unsubscribe(&mut active_requests, 1);
     unsubscribe(&mut active_requests, 2);
-    assert_eq!(budget.used_bytes(), 0);
+    assert_eq!(active_requests.charge.bytes(), 0);
 }
 
 #[test]
@@ -170,30 +169,29 @@ fn request_without_a_sequence_number_gets_no_reply_but_is_resent_on_failover() {
 
 #[test]
 fn ending_a_request_returns_its_bytes_to_the_memory_budget() {
-    let budget = ResendMemoryBudget::new(1 << 20);
-    let mut active_requests = ActiveRequests::new(budget.clone());
+    let mut active_requests = active_requests();
     for round in 0..3 {
         begin(&mut active_requests, 3 * round + 1, 1, subscribe("one", 0));
         begin(&mut active_requests, 3 * round + 2, 2, subscribe("two", 0));
         begin(&mut active_requests, 3 * round + 3, 0, attach("guest"));
     }
-    let kept = budget.used_bytes();
+    let kept = active_requests.charge.bytes();
     assert!((1..100).contains(&kept), "{kept}: the newest of each");
     active_requests.subscription_ended(1);
     active_requests.subscription_ended(1);
     active_requests.forget_attached_participant();
-    assert!((1..kept).contains(&budget.used_bytes()));
-    drop(active_requests);
-    assert_eq!(budget.used_bytes(), 0);
+    assert!((1..kept).contains(&active_requests.charge.bytes()));
+    active_requests.subscription_ended(2);
+    assert_eq!(active_requests.charge.bytes(), 0);
 }
 
 #[test]
 fn failover_sends_one_error_for_each_request_too_large_to_be_stored_for_resending() {
-    let budget = ResendMemoryBudget::new(60);
-    let mut active_requests = ActiveRequests::new(budget.clone());
+    let memory = conclave_budget::Memory::new(8 << 10);
+    let mut active_requests = ActiveRequests::new(&Footprint::new(&memory, None));
     begin(&mut active_requests, 1, 1, subscribe("one", 0));
-    begin(&mut active_requests, 2, 2, subscribe(&"two".repeat(20), 0));
-    begin(&mut active_requests, 3, 0, attach(&"guest".repeat(20)));
+    begin(&mut active_requests, 2, 2, subscribe(&"two".repeat(4_000), 0));
+    begin(&mut active_requests, 3, 0, attach(&"guest".repeat(4_000)));
     let resumed = active_requests.resume();
     assert_eq!(resumed.subscriptions.len(), 1);
     let told: Vec<_> = resumed.ended.iter().map(|frame| ServerFrame::decode(&frame[PREFIX_BYTES..]).unwrap()).collect();
