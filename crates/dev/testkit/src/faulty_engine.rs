@@ -127,6 +127,14 @@ impl Engine for FaultyEngine {
         self.engine.check_disk_space()
     }
 
+    fn make_space(&self) -> bool {
+        self.engine.make_space()
+    }
+
+    fn gain_from_freeing(&self, bytes: u64) -> u64 {
+        self.engine.gain_from_freeing(bytes)
+    }
+
     fn verify_files(self: Arc<Self>) -> Result<FileChecks, EngineError> {
         self.engine.clone().verify_files()
     }

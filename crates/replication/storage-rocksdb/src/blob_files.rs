@@ -35,9 +35,9 @@ const BASE_FILES: u64 = 512;
 const BYTES_PER_FILE: u64 = 4 << 20;
 
 /// A blob file that the manifest lists.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BlobFile {
-    number: u64,
+    pub number: u64,
     pub bytes: u64,
 }
 
@@ -90,10 +90,17 @@ impl StoreSize {
 /// Reads the blob files, oldest first, from the text of RocksDB's property `rocksdb.sstables`. The Rust binding offers
 /// no other list of them.
 pub fn parse(listing: &str) -> Vec<BlobFile> {
+    parse_with_garbage(listing).into_iter().map(|(file, _)| file).collect()
+}
+
+/// Like [`parse`], with the size of the garbage in each file.
+pub fn parse_with_garbage(listing: &str) -> Vec<(BlobFile, u64)> {
     let file = |line: &str| {
         let (number, rest) = line.strip_prefix("blob_file_number: ")?.split_once(' ')?;
         let (bytes, _) = rest.split_once("total_blob_bytes: ")?.1.split_once(' ')?;
-        Some(BlobFile { number: number.parse().ok()?, bytes: bytes.parse::<u64>().ok()? + HEADER_AND_FOOTER_BYTES })
+        let bytes = bytes.parse::<u64>().ok()? + HEADER_AND_FOOTER_BYTES;
+        let garbage = rest.split_once("garbage_blob_bytes: ").and_then(|(_, bytes)| bytes.trim().parse().ok());
+        Some((BlobFile { number: number.parse().ok()?, bytes }, garbage.unwrap_or(0)))
     };
     listing.lines().filter_map(file).collect()
 }

@@ -1,4 +1,4 @@
-//! Verifies the checksums of a blob file by reading the file itself.
+//! Reads the records of a blob file from the file itself, to verify their checksums or to list their keys.
 //!
 //! A scan of the keys is not enough: it takes a value from the cache if it can, and skips deleted values.
 //!
@@ -20,7 +20,7 @@ const HEADER_BYTES: u64 = 30;
 /// Size of a record's fixed fields, and also of the footer.
 const FIELDS_BYTES: u64 = 32;
 
-/// Progress of the verification of one blob file.
+/// A position among the records of one blob file.
 pub(crate) struct BlobRecords {
     position: u64,
     length: u64,
@@ -56,6 +56,22 @@ impl BlobRecords {
         let bytes = FIELDS_BYTES + content.len() as u64;
         self.position += bytes;
         Ok(bytes)
+    }
+
+    /// Passes the next record without reading its value. Returns the first `N` bytes of its key, padded with zeros, and
+    /// its size. Returns `None` at the footer.
+    pub fn skip_next<const N: usize>(&mut self, file: &File) -> io::Result<Option<([u8; N], u64)>> {
+        if self.position + FIELDS_BYTES >= self.length {
+            return Ok(None);
+        }
+        let mut head = vec![0; FIELDS_BYTES as usize + N];
+        file.read_exact_at(&mut head, self.position)?;
+        let (mut fields, key) = head.split_at(FIELDS_BYTES as usize);
+        self.check(&fields[..24], &fields[24..28])?;
+        let key_bytes = fields.get_u64_le();
+        let bytes = FIELDS_BYTES + key_bytes + fields.get_u64_le();
+        self.position += bytes;
+        Ok(Some((std::array::from_fn(|at| if (at as u64) < key_bytes { key[at] } else { 0 }), bytes)))
     }
 
     fn check(&self, content: &[u8], stored: &[u8]) -> io::Result<()> {

@@ -14,6 +14,8 @@ mod flush;
 mod garbage;
 mod progress;
 mod reads;
+mod settling;
+mod sizes;
 mod space;
 
 use std::io::ErrorKind;
@@ -35,6 +37,9 @@ use self::compaction::CompactionSettings;
 use self::flush::Measured;
 use self::garbage::GarbageCollection;
 use self::reads::RocksSnapshotView;
+pub(crate) use self::settling::Piece;
+use self::settling::Settling;
+use self::sizes::Sizes;
 use self::space::SpaceState;
 use crate::RocksOptions;
 use crate::blob_files;
@@ -67,6 +72,8 @@ pub struct RocksEngine {
     segment_begun: Mutex<Instant>,
     measured: Mutex<Measured>,
     space: Mutex<SpaceState>,
+    sizes: Sizes,
+    settling: Settling,
     compaction: Mutex<CompactionSettings>,
     garbage_collection: Mutex<GarbageCollection>,
     /// True once RocksDB has rejected a write that this engine had already appended to the WAL.
@@ -148,6 +155,8 @@ impl RocksEngine {
             segment_begun: Mutex::new(Instant::now()),
             measured: Mutex::default(),
             space: Mutex::default(),
+            sizes: Sizes::default(),
+            settling: Settling::default(),
             garbage_collection: Mutex::default(),
             failed: AtomicBool::new(false),
             synced: Mutex::new(SyncedPositionRecorder { record, manifest, version: None }),
@@ -159,6 +168,7 @@ impl RocksEngine {
         // RocksDB wrote a new manifest while opening. Record that manifest in the `SYNCED` file.
         engine.record_synced_positions(records)?;
         engine.measure_space();
+        engine.count_blobs()?;
         Ok(engine)
     }
 
@@ -303,7 +313,19 @@ impl Engine for RocksEngine {
     }
 
     fn check_disk_space(&self) -> Result<bool, EngineError> {
-        self.free_space_if_short()
+        let has_settled = self.settle()?;
+        self.count_blobs()?;
+        Ok(self.free_space_if_short()? || has_settled)
+    }
+
+    fn make_space(&self) -> bool {
+        self.measure_space();
+        self.hurry();
+        self.settling.is_busy()
+    }
+
+    fn gain_from_freeing(&self, bytes: u64) -> u64 {
+        bytes + self.reserve().fall_with_free_bytes(bytes)
     }
 
     fn verify_files(self: Arc<Self>) -> Result<FileChecks, EngineError> {
@@ -322,15 +344,8 @@ impl Engine for RocksEngine {
         &self.damage
     }
 
-    /// RocksDB does not know which range a blob belongs to, so each range gets the share that it has of the SST files.
     fn estimate_bytes(&self, family: Family, ranges: &[KeyRange]) -> Vec<u64> {
-        let family = self.family(family);
-        let mut asked: Vec<_> = ranges.iter().map(|range| rocksdb::Range::new(&range.from, &range.to)).collect();
-        asked.push(rocksdb::Range::new(&[u8::MIN], &[u8::MAX; 3]));
-        let mut sizes = self.db.get_approximate_sizes_cf(family, &asked);
-        let all_tables = sizes.pop().unwrap_or_default().max(1);
-        let scale = self.store_size(family).unwrap_or_default().total_bytes() as f64 / all_tables as f64;
-        sizes.into_iter().map(|bytes| (bytes as f64 * scale) as u64).collect()
+        self.estimate_ranges(family, ranges)
     }
 
     fn cache_bytes(&self) -> u64 {

@@ -10,12 +10,14 @@
 //! - `synced_sequence` and `manifest` detect the loss of synced writes.
 //! - `blob_files` checks the files that hold large values, and limits the deleted data in them.
 //! - `blob_records` verifies the checksums in those files.
+//! - `blob_sizes` tells which keys those files belong to.
 //! - `reserve` computes how much of the disk must stay free.
 //! - `tombstones` decides when deleted keys are compacted.
 //! - `staging` replaces a key range atomically.
 
 mod blob_files;
 mod blob_records;
+mod blob_sizes;
 mod caches;
 pub mod engine;
 mod errors;

@@ -41,11 +41,12 @@ const SEGMENT_GROWTH_FACTOR: u64 = 5;
 
 /// Size of a block of an SST file. A larger value of the `State` family goes into a blob file instead. Such a value
 /// would have a block of its own anyway, so reading it from a blob file takes no additional disk access.
-const BLOCK_BYTES: usize = 16 * KIB;
+pub(crate) const BLOCK_BYTES: usize = 16 * KIB;
 /// Size at which a flush or compaction starts its next blob file. Equal to the size of an SST file.
 const BLOB_FILE_BYTES: u64 = 64 * MIB as u64;
 
-/// A WAL segment takes at most this share of a disk, so that the WAL and a flush fit into the disk's reserve.
+/// A WAL segment or a staged file takes at most this share of a disk, so that a flush or a compaction fits into the
+/// disk's reserve.
 const SEGMENTS_PER_DISK: u64 = 128;
 /// Size below which a disk has no space to spare for preallocation, which takes 4 MiB for each manifest alone.
 const MIN_PREALLOCATED_DISK_BYTES: u64 = 2 * GIB;
@@ -164,6 +165,7 @@ impl RocksOptions {
     pub(crate) fn fitted_to_disk(self, disk_bytes: u64) -> RocksOptions {
         RocksOptions {
             segment_size_bytes: self.segment_size_bytes.min(disk_bytes / SEGMENTS_PER_DISK),
+            staged_file_bytes: self.staged_file_bytes.min(disk_bytes / SEGMENTS_PER_DISK),
             preallocates: self.preallocates && disk_bytes >= MIN_PREALLOCATED_DISK_BYTES,
             ..self
         }

@@ -64,7 +64,20 @@ impl Reserve {
         let base = self.configured_bytes.unwrap_or(automatic);
         let margin = if self.is_met { 0 } else { base.min(MAX_BASE_BYTES) / 2 };
         let reserve_bytes = if base == 0 { 0 } else { base.saturating_add(margin + self.usage.working_bytes()) };
-        DiskSpace { free_bytes: self.usage.free_bytes, reserve_bytes }
+        DiskSpace { total_bytes: disk, free_bytes: self.usage.free_bytes, reserve_bytes }
+    }
+
+    /// Returns the margin, if it applies and `bytes` more of free space would lift it.
+    pub fn fall_with_free_bytes(&self, bytes: u64) -> u64 {
+        let mut after = *self;
+        after.record(Usage { free_bytes: self.usage.free_bytes + bytes, ..self.usage });
+        self.space().reserve_bytes.saturating_sub(after.space().reserve_bytes)
+    }
+
+    /// Returns the amount by which the reserve rises with `bytes` more in SST files.
+    pub fn rise_with_sst_bytes(&self, bytes: u64) -> u64 {
+        let usage = Usage { sst_bytes: self.usage.sst_bytes + bytes, ..self.usage };
+        Reserve { usage, ..*self }.space().reserve_bytes - self.space().reserve_bytes
     }
 
     /// True if free space is below the reserve with its margin, whether or not the margin applies now.
@@ -98,6 +111,14 @@ mod tests {
     fn reserve_covers_the_next_flush_and_one_compaction() {
         let store = |sst_mib| Usage { unflushed_bytes: 30 * MIB, sst_bytes: sst_mib * MIB, ..disk(99_000, 9_000) };
         assert_eq!([100, 50_000].map(|mib| reserve_mib(Reserve::default(), store(mib))), [1_154, 2_078]);
+    }
+
+    #[test]
+    fn reserve_falls_by_its_margin_with_enough_free_space_and_rises_with_sst_files_up_to_one_compaction() {
+        let mut reserve = Reserve::default();
+        reserve.record(disk(48, 10));
+        assert_eq!([7, 8].map(|mib| reserve.fall_with_free_bytes(mib * MIB) / MIB), [0, 6]);
+        assert_eq!([5, 5_000].map(|mib| reserve.rise_with_sst_bytes(mib * MIB) / MIB), [5, 1_024]);
     }
 
     #[test]

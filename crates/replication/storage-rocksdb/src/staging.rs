@@ -21,12 +21,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use conclave_storage::{Engine, EngineError, Family, KeyRange, StagedKeyValidator, Staging, WriteBatch};
-use parking_lot::Mutex;
+use conclave_storage::{Engine, EngineError, Family, KeyRange, StagedKeyValidator, StagedSpace, Staging, WriteBatch};
 use rocksdb::{ErrorKind, IngestExternalFileOptions, Options, SstFileWriter};
 use self_cell::self_cell;
 
 use crate::RocksEngine;
+use crate::engine::Piece;
+use crate::options::BLOCK_BYTES;
 
 const FOLDER_NAME: &str = "staging";
 
@@ -40,12 +41,13 @@ const FILES: u64 = 16;
 /// during the ingestion, which blocks writers. In practice, two attempts have always been enough.
 const FLUSH_ATTEMPTS: usize = 3;
 
+/// Amount of staged data after which the engine measures its disk again.
+const MEASURE_AFTER_BYTES: usize = 256 << 10;
+
 /// Folder in which SST files are built. It is inside the store's folder, so that ingestion links the files instead of
 /// copying them.
 pub struct StagingFolder {
     path: PathBuf,
-    /// Serializes ingestions.
-    installing: Mutex<()>,
     next: AtomicU64,
 }
 
@@ -55,7 +57,7 @@ impl StagingFolder {
         let path = store.join(FOLDER_NAME);
         match fs::remove_dir_all(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("empty", &path, &error)),
-            _ => Ok(StagingFolder { path, installing: Mutex::new(()), next: AtomicU64::new(0) }),
+            _ => Ok(StagingFolder { path, next: AtomicU64::new(0) }),
         }
     }
 
@@ -76,6 +78,7 @@ pub struct RocksStaging {
     /// Checks the keys of the last range.
     order: StagedKeyValidator,
     gathered: StagedData,
+    unmeasured_bytes: usize,
 }
 
 /// The new contents of each range.
@@ -89,7 +92,7 @@ enum StagedData {
 impl RocksStaging {
     pub fn new(engine: Arc<RocksEngine>, family: Family, range: KeyRange) -> Self {
         let gathered = StagedData::Batches { ranges: vec![emptying(family, range.clone())], bytes: 0 };
-        RocksStaging { engine, family, order: StagedKeyValidator::new(range), gathered }
+        RocksStaging { engine, family, order: StagedKeyValidator::new(range), gathered, unmeasured_bytes: 0 }
     }
 
     fn continue_in_files(&mut self, batches: Vec<(KeyRange, WriteBatch)>) -> Result<(), EngineError> {
@@ -125,9 +128,27 @@ impl Staging for RocksStaging {
             }
             StagedData::Files(ranges) => {
                 let lost = || EngineError::Io("an earlier write to the staging folder has failed".into());
-                ranges.last_mut().ok_or_else(lost)?.put(&self.engine, key, value)
+                ranges.last_mut().ok_or_else(lost)?.put(&self.engine, key, value)?;
+                self.unmeasured_bytes += key.len() + value.len();
+                if self.unmeasured_bytes >= MEASURE_AFTER_BYTES {
+                    self.unmeasured_bytes = 0;
+                    self.engine.measure_space();
+                }
+                Ok(())
             }
         }
+    }
+
+    fn space(&self) -> StagedSpace {
+        let StagedData::Files(ranges) = &self.gathered else { return StagedSpace::default() };
+        let written_bytes = ranges.iter().map(Files::bytes).sum();
+        let sst_bytes = ranges.iter().map(|files| files.bytes() - files.large_value_bytes(files.bytes())).sum();
+        StagedSpace { written_bytes, reserve_bytes: self.engine.reserve().rise_with_sst_bytes(sst_bytes) }
+    }
+
+    fn finish(&mut self) -> Result<(), EngineError> {
+        let StagedData::Files(ranges) = &mut self.gathered else { return Ok(()) };
+        ranges.last_mut().map_or(Ok(()), |files| files.finish(&self.engine))
     }
 
     fn begin_range(&mut self, range: KeyRange) -> Result<(), EngineError> {
@@ -155,7 +176,9 @@ impl Staging for RocksStaging {
             StagedData::Files(mut ranges) => {
                 ranges.last_mut().map_or(Ok(()), |files| files.finish(&engine))?;
                 ranges.retain(|files| !skipped.contains(&files.range));
-                engine.ingest(family, &ranges)
+                let bytes = ranges.iter().map(Files::bytes).sum();
+                let pieces = ranges.iter().flat_map(Files::pieces).collect();
+                engine.ingest_within_space(family, bytes, pieces, || engine.ingest(family, &ranges))
             }
         }
     }
@@ -163,7 +186,6 @@ impl Staging for RocksStaging {
 
 impl RocksEngine {
     fn ingest(&self, family: Family, ranges: &[Files]) -> Result<(), EngineError> {
-        let _one_at_a_time = self.staging.installing.lock();
         let paths: Vec<&Path> = ranges.iter().flat_map(|files| &files.closed).map(|closed| &*closed.path).collect();
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
@@ -206,6 +228,9 @@ struct Files {
     range: KeyRange,
     closed: Vec<FinishedSstFile>,
     closed_bytes: u64,
+    /// Size of all pairs before compression, and of those among them with large values.
+    pair_bytes: u64,
+    large_pair_bytes: u64,
     open: Option<UnfinishedSstFile>,
 }
 
@@ -218,18 +243,47 @@ struct UnfinishedSstFile {
 /// A finished SST file and the part of the key range that it covers.
 struct FinishedSstFile {
     part: KeyRange,
+    bytes: u64,
     path: PathBuf,
 }
 
 impl Files {
     fn begin(engine: &RocksEngine, family: Family, range: KeyRange) -> Result<Files, EngineError> {
         let folder = engine.staging.create_numbered_subfolder()?;
-        let mut files = Files { folder, family, range: range.clone(), closed: Vec::new(), closed_bytes: 0, open: None };
+        let mut files = Files {
+            folder,
+            family,
+            range: range.clone(),
+            closed: Vec::new(),
+            closed_bytes: 0,
+            pair_bytes: 0,
+            large_pair_bytes: 0,
+            open: None,
+        };
         files.open(engine, &range.from)?;
         Ok(files)
     }
 
+    fn bytes(&self) -> u64 {
+        let open = self.open.as_ref().map(|open| open.writer.with_dependent(|_, writer| writer.file_size()));
+        self.closed_bytes + open.unwrap_or(0)
+    }
+
+    /// Estimates the part of `file_bytes` that a compaction moves to blob files.
+    fn large_value_bytes(&self, file_bytes: u64) -> u64 {
+        (u128::from(file_bytes) * u128::from(self.large_pair_bytes) / u128::from(self.pair_bytes.max(1))) as u64
+    }
+
+    fn pieces(&self) -> impl Iterator<Item = Piece> {
+        self.closed
+            .iter()
+            .map(|file| Piece { range: file.part.clone(), large_value_bytes: self.large_value_bytes(file.bytes) })
+    }
+
     fn put(&mut self, engine: &RocksEngine, key: &[u8], value: &[u8]) -> Result<(), EngineError> {
+        let bytes = (key.len() + value.len()) as u64;
+        self.pair_bytes += bytes;
+        self.large_pair_bytes += if value.len() >= BLOCK_BYTES { bytes } else { 0 };
         let full = self.open.as_ref().is_none_or(|open| {
             let limit = engine.options.staged_file_bytes.max(self.closed_bytes / FILES);
             open.writer.with_dependent(|_, writer| writer.file_size()) >= limit
@@ -263,9 +317,10 @@ impl Files {
             writer.finish()?;
             Ok(writer.file_size())
         });
-        self.closed_bytes += finished.map_err(|error: rocksdb::Error| engine.failed(&error))?;
+        let bytes = finished.map_err(|error: rocksdb::Error| engine.failed(&error))?;
+        self.closed_bytes += bytes;
         let part = KeyRange { from: open.from, to: to.to_vec() };
-        self.closed.push(FinishedSstFile { part, path: open.path });
+        self.closed.push(FinishedSstFile { part, bytes, path: open.path });
         Ok(())
     }
 

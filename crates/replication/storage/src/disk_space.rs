@@ -8,8 +8,19 @@ const USED_UP_BYTES: u64 = 32 << 20;
 /// A measurement of the disk that holds a store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DiskSpace {
+    /// Size of the disk; 0 if unknown.
+    pub total_bytes: u64,
     pub free_bytes: u64,
     /// Free space that the store needs to restart, to record deletions and to compact its files.
+    pub reserve_bytes: u64,
+}
+
+/// The disk space that staged data takes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct StagedSpace {
+    /// Space that is no longer free.
+    pub written_bytes: u64,
+    /// Amount by which the reserve rises once the data is installed.
     pub reserve_bytes: u64,
 }
 

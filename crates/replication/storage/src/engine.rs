@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::{Damage, DiskSpace, WriteBatch};
+use crate::{Damage, DiskSpace, StagedSpace, WriteBatch};
 
 /// A column family: a separate key space with its own memtable and compaction. All families share one write-ahead log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -124,6 +124,17 @@ pub trait Engine: EngineView + 'static {
         Ok(false)
     }
 
+    /// Measures the disk, and has the space of deleted data freed early, although the reserve is not near. Returns true
+    /// while the engine is still freeing the ranges that a [`Staging`] has replaced.
+    fn make_space(&self) -> bool {
+        false
+    }
+
+    /// Returns the space beyond the reserve that freeing `bytes` would gain. That is more if it lowers the reserve.
+    fn gain_from_freeing(&self, bytes: u64) -> u64 {
+        bytes
+    }
+
     /// Begins to verify the stored bytes that a scan of all keys may not read, such as cached or deleted large values.
     /// The engine reports the damage that it finds.
     fn verify_files(self: Arc<Self>) -> Result<FileChecks, EngineError> {
@@ -143,7 +154,8 @@ pub trait Engine: EngineView + 'static {
     /// that it detects. A caller must report any corruption that it finds in a value that it has read.
     fn damage(&self) -> &Damage;
 
-    /// Estimates the disk space of each range, without reading its data.
+    /// Estimates the disk space of each range, without reading its data. May leave out the newest writes, and count
+    /// deleted data whose space is not free yet. The ranges must differ within their first three bytes.
     fn estimate_bytes(&self, _family: Family, ranges: &[KeyRange]) -> Vec<u64> {
         vec![0; ranges.len()]
     }
@@ -166,6 +178,15 @@ pub trait Staging: Send {
 
     /// Adds a range that does not touch the earlier ones. The following pairs belong to it.
     fn begin_range(&mut self, range: KeyRange) -> Result<(), EngineError>;
+
+    /// Returns the disk space that the pairs so far take.
+    fn space(&self) -> StagedSpace;
+
+    /// Writes out what is still buffered, after which no pair may be added. Like those of `put` and `begin_range`, an
+    /// error leaves the store as it is.
+    fn finish(&mut self) -> Result<(), EngineError> {
+        Ok(())
+    }
 
     /// Atomically replaces the key ranges with the staged key-value pairs. When the call returns, those pairs and all
     /// earlier writes are durable. Readers and crash recovery see either all old ranges or all new ranges. Snapshots

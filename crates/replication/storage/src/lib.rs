@@ -14,7 +14,7 @@ pub mod staged;
 
 pub use batch::{Operation, Operations, WriteBatch};
 pub use damage::Damage;
-pub use disk_space::DiskSpace;
+pub use disk_space::{DiskSpace, StagedSpace};
 pub use engine::{
     Engine, EngineError, EngineStats, EngineView, Family, FamilyStats, FileChecks, KeyRange, Pairs, Staging,
 };

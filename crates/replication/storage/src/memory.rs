@@ -1,5 +1,6 @@
 //! An in-memory engine that can simulate crashes.
 
+mod disk;
 mod store;
 
 use std::collections::VecDeque;
@@ -10,10 +11,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use self::disk::Disk;
 use self::store::{Store, StoreVersion, Versions};
 use crate::{
     Damage, DiskSpace, Engine, EngineError, EngineStats, EngineView, Family, KeyRange, Pairs, StagedKeyValidator,
-    Staging, WriteBatch,
+    StagedSpace, Staging, WriteBatch,
 };
 
 /// Number of key-value pairs that a scan copies each time it takes the store's lock. A larger number means less
@@ -28,6 +30,7 @@ pub struct MemoryEngine {
     /// Simulated write pressure, in percent.
     pressure: AtomicU32,
     disk_space: Mutex<Option<DiskSpace>>,
+    disk: Mutex<Disk>,
     live_scans: AtomicU32,
 }
 
@@ -38,6 +41,7 @@ impl Default for MemoryEngine {
             damage: Damage::unattended(),
             pressure: AtomicU32::new(0),
             disk_space: Mutex::default(),
+            disk: Mutex::default(),
             live_scans: AtomicU32::new(0),
         }
     }
@@ -131,7 +135,7 @@ impl Engine for MemoryEngine {
 
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError> {
         let crashes = self.store.lock().crashes;
-        let mut staging = StagedRangeReplacement { engine: self, crashes, family, ranges: Vec::new() };
+        let mut staging = StagedRangeReplacement { engine: self, crashes, family, ranges: Vec::new(), bytes: 0 };
         staging.begin_range(range)?;
         Ok(Box::new(staging))
     }
@@ -146,7 +150,22 @@ impl Engine for MemoryEngine {
     }
 
     fn disk_space(&self) -> Option<DiskSpace> {
-        *self.disk_space.lock()
+        let chosen = *self.disk_space.lock();
+        chosen.or_else(|| self.disk.lock().space())
+    }
+
+    fn check_disk_space(&self) -> Result<bool, EngineError> {
+        self.measure_disk();
+        Ok(false)
+    }
+
+    fn make_space(&self) -> bool {
+        self.measure_disk();
+        false
+    }
+
+    fn estimate_bytes(&self, family: Family, ranges: &[KeyRange]) -> Vec<u64> {
+        ranges.iter().map(|range| self.estimate_range(family, range)).collect()
     }
 
     fn pressure(&self) -> f64 {
@@ -167,14 +186,29 @@ struct StagedRangeReplacement {
     crashes: u64,
     family: Family,
     ranges: Vec<(StagedKeyValidator, WriteBatch)>,
+    bytes: u64,
+}
+
+impl Drop for StagedRangeReplacement {
+    fn drop(&mut self) {
+        self.engine.measure_disk();
+        self.engine.disk.lock().unstage(self.bytes);
+    }
 }
 
 impl Staging for StagedRangeReplacement {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), EngineError> {
         let (order, batch) = self.ranges.last_mut().expect("a staging begins with a range");
         order.take(key)?;
+        let bytes = (key.len() + value.len()) as u64;
+        self.engine.disk.lock().stage(bytes)?;
+        self.bytes += bytes;
         batch.put(self.family, key, value);
         Ok(())
+    }
+
+    fn space(&self) -> StagedSpace {
+        StagedSpace { written_bytes: self.bytes, reserve_bytes: 0 }
     }
 
     fn begin_range(&mut self, range: KeyRange) -> Result<(), EngineError> {
@@ -184,9 +218,9 @@ impl Staging for StagedRangeReplacement {
         Ok(())
     }
 
-    fn install_except(self: Box<Self>, skipped: &[KeyRange]) -> Result<(), EngineError> {
+    fn install_except(mut self: Box<Self>, skipped: &[KeyRange]) -> Result<(), EngineError> {
         let mut whole = WriteBatch::new();
-        let kept = self.ranges.into_iter().filter(|(order, _)| !skipped.contains(order.range()));
+        let kept = std::mem::take(&mut self.ranges).into_iter().filter(|(order, _)| !skipped.contains(order.range()));
         kept.for_each(|(_, batch)| whole.append(batch));
         let mut store = self.engine.store.lock();
         store.check_no_crash_since(self.crashes)?;

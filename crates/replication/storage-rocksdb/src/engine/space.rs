@@ -21,7 +21,7 @@ pub(super) struct SpaceState {
     reserve: Reserve,
     /// Total bytes written to the WAL before the last measurement.
     measured_wal_bytes: u64,
-    /// Last time at which free space was near the reserve.
+    /// Last time at which free space was near the reserve, or too small for a snapshot.
     near_reserve_at: Option<Instant>,
     /// Time of the last early flush, and the total bytes written to the WAL before it.
     flushed: Option<(Instant, u64)>,
@@ -55,11 +55,12 @@ pub(super) fn measure_disk(folder: &Path) -> Option<Usage> {
 
 impl RocksEngine {
     /// Keeps the last measurement after an error, because a failing disk also fails the next write.
-    pub(super) fn measure_space(&self) {
+    pub(crate) fn measure_space(&self) {
         let wal_bytes = self.wal_bytes.load(Ordering::Relaxed);
         // Read the memtables before the disk, so that a flush in between is counted twice rather than not at all.
         let Ok(unflushed_bytes) = self.sum(CUR_SIZE_ALL_MEM_TABLES) else { return };
         let Ok(sst_bytes) = self.sum(LIVE_SST_FILES_SIZE) else { return };
+        let sst_bytes = sst_bytes.saturating_sub(self.settling.large_value_bytes());
         let Some(disk) = measure_disk(self.db.path()) else { return };
         let mut state = self.space.lock();
         state.measured_wal_bytes = wal_bytes;
@@ -67,6 +68,14 @@ impl RocksEngine {
         if state.reserve.is_near() {
             state.near_reserve_at = Some(Instant::now());
         }
+    }
+
+    pub(super) fn hurry(&self) {
+        self.space.lock().near_reserve_at = Some(Instant::now());
+    }
+
+    pub(crate) fn reserve(&self) -> Reserve {
+        self.space.lock().reserve
     }
 
     /// Returns the last measurement, corrected for what has been written since.
