@@ -5,9 +5,11 @@
 //! 1. The leader's node is leaving.
 //! 2. A node has much more load than another node, and transferring a busy group's leadership would reduce the
 //!    difference.
-//! 3. A node leads many more groups than another node, and the transfer does not increase their difference in load.
+//! 3. A node leads many more shards than another node, and the transfer does not increase their difference in load.
 //!
-//! The planner does not combine a node's load and the number of groups that it leads into one cost. With a combined
+//! When no single transfer helps, [`plan_leader_chain`] looks for several that do.
+//!
+//! The planner does not combine a node's load and the number of shards that it leads into one cost. With a combined
 //! cost, a burst of load on one group would make that group's node give up the leadership of its idle groups. After the
 //! burst, all those leaderships would move back.
 
@@ -17,6 +19,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_types::NodeUuid;
 
 use crate::GroupIndex;
+
+mod chain;
+
+pub use chain::plan_leader_chain;
 
 /// Load, in writes per second, that counts as noise. The planner subtracts this amount from every group's load. If
 /// the planner instead just ignored loads below this amount, a load near the threshold would keep jumping between zero
@@ -37,9 +43,9 @@ const MIN_LOAD_MARGIN: u64 = 2 * NOISE;
 /// percentage of the mean load of all groups that the same node leads.
 const MIN_RELIEF_PERCENT: u64 = 25;
 
-/// Two nodes are balanced if the numbers of groups that they lead differ by at most one, or by at most this percentage
-/// of the mean number per node.
-const COUNT_TOLERANCE_PERCENT: u64 = 15;
+/// Minimum gain of a transfer that balances shards, as a percentage of the mean number per node, and at least one.
+/// The gain is the number that the old leader's node had, minus the number that the new leader's node gets to.
+const SHARD_TOLERANCE_PERCENT: u64 = 15;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupWithLeader {
@@ -47,6 +53,8 @@ pub struct GroupWithLeader {
     pub leader: NodeUuid,
     /// The other nodes that may take the group's leadership now.
     pub candidates: Vec<NodeUuid>,
+    /// The group's number of shards.
+    pub shards: u16,
     /// The group's load, in writes per second.
     pub load: u64,
 }
@@ -73,7 +81,7 @@ pub fn plan_leader_transfers(input: &LeaderInput, limit: usize) -> Vec<LeaderTra
         && let Some(choice) = planner
             .choose_transfer_from_leaving_node()
             .or_else(|| planner.choose_transfer_to_balance_load())
-            .or_else(|| planner.choose_transfer_balancing_leader_counts())
+            .or_else(|| planner.choose_transfer_to_balance_shards())
     {
         planner.apply(choice);
         transfers.push(LeaderTransfer { group: choice.group, to: planner.nodes[choice.to].uuid });
@@ -85,16 +93,17 @@ struct Planner {
     nodes: Vec<Node>,
     /// The leadership transfers that the planner can still choose from.
     choices: Vec<Choice>,
-    /// The largest accepted difference between two nodes' numbers of leaders.
-    count_tolerance: u64,
+    /// [`SHARD_TOLERANCE_PERCENT`] as a number of shards.
+    shard_tolerance: u64,
 }
 
-/// A node, with the number of groups that it leads and their total load. Both figures include the transfers planned so
-/// far.
+/// A node, with the number of groups that it leads, their shards and their load. The figures include the transfers
+/// planned so far.
 struct Node {
     uuid: NodeUuid,
     is_leaving: bool,
     count: u64,
+    shards: u64,
     load: u64,
 }
 
@@ -104,6 +113,7 @@ struct Choice {
     group: GroupIndex,
     from: usize,
     to: usize,
+    shards: u64,
     /// The group's load in writes per second, minus [`NOISE`].
     load: u64,
 }
@@ -114,7 +124,7 @@ impl Planner {
         let mut nodes = Vec::new();
         let mut index_of = |nodes: &mut Vec<Node>, uuid: NodeUuid| {
             *indexes.entry(uuid).or_insert_with(|| {
-                nodes.push(Node { uuid, is_leaving: input.leaving.contains(&uuid), count: 0, load: 0 });
+                nodes.push(Node { uuid, is_leaving: input.leaving.contains(&uuid), count: 0, shards: 0, load: 0 });
                 nodes.len() - 1
             })
         };
@@ -124,23 +134,26 @@ impl Planner {
             // Cap the load at `u32::MAX`, so that sums of loads cannot overflow.
             let load = led.load.saturating_sub(NOISE).min(u32::MAX.into());
             let from = index_of(&mut nodes, led.leader);
+            let shards = u64::from(led.shards);
             nodes[from].count += 1;
+            nodes[from].shards += shards;
             nodes[from].load += load;
             for uuid in led.candidates.iter().filter(|uuid| **uuid != led.leader && !input.leaving.contains(uuid)) {
-                choices.push(Choice { group: led.group, from, to: index_of(&mut nodes, *uuid), load });
+                choices.push(Choice { group: led.group, from, to: index_of(&mut nodes, *uuid), shards, load });
             }
         }
         let staying = nodes.iter().filter(|node| !node.is_leaving).count().max(1) as u64;
-        let count_tolerance = (groups.len() as u64 * COUNT_TOLERANCE_PERCENT / (100 * staying)).max(1);
-        Planner { nodes, choices, count_tolerance }
+        let shards: u64 = nodes.iter().map(|node| node.shards).sum();
+        let shard_tolerance = (shards * SHARD_TOLERANCE_PERCENT / (100 * staying)).max(1);
+        Planner { nodes, choices, shard_tolerance }
     }
 
     /// Chooses a leadership transfer for the busiest group whose leader is on a node that is leaving the cluster. If
     /// that group's load exceeds `NOISE`, the leadership goes to the eligible node with the least load. Otherwise it
-    /// goes to the eligible node that leads the fewest groups.
+    /// goes to the eligible node that leads the fewest shards.
     fn choose_transfer_from_leaving_node(&self) -> Option<Choice> {
-        self.best(|load, from, to| {
-            let receiver = if load > 0 { (to.load, to.count) } else { (to.count, to.load) };
+        self.best(|Choice { load, .. }, from, to| {
+            let receiver = if load > 0 { (to.load, to.shards) } else { (to.shards, to.load) };
             from.is_leaving.then_some((Reverse(load), receiver))
         })
     }
@@ -148,38 +161,40 @@ impl Planner {
     /// Chooses the leadership transfer that balances the load best, measured by how much it lowers the sum of the
     /// nodes' squared loads.
     fn choose_transfer_to_balance_load(&self) -> Option<Choice> {
-        self.best(|load, from, to| {
+        self.best(|Choice { load, .. }, from, to| {
             let margin = from.load.checked_sub(to.load + load)?;
             let is_clear = margin > MIN_LOAD_MARGIN.max(from.load * LOAD_MARGIN_PERCENT / 100);
             let is_worthwhile = load >= NOISE / 2 && load * 100 >= from.load * MIN_RELIEF_PERCENT / from.count;
-            (is_clear && is_worthwhile).then(|| (Reverse(u128::from(load) * u128::from(margin)), to.count))
+            (is_clear && is_worthwhile).then(|| (Reverse(u128::from(load) * u128::from(margin)), to.shards))
         })
     }
 
-    /// Chooses a leadership transfer between the two nodes that differ most in how many groups they lead. Prefers idle
+    /// Chooses the leadership transfer that lowers the sum of the nodes' squared numbers of shards most. Prefers idle
     /// groups.
-    fn choose_transfer_balancing_leader_counts(&self) -> Option<Choice> {
-        self.best(|load, from, to| {
-            let gap = from.count.checked_sub(to.count).filter(|gap| *gap > self.count_tolerance)?;
-            (load == 0 || to.load + load < from.load).then_some((load > 0, Reverse(gap), load))
+    fn choose_transfer_to_balance_shards(&self) -> Option<Choice> {
+        self.best(|Choice { shards, load, .. }, from, to| {
+            let gain = from.shards.checked_sub(to.shards + shards).filter(|gain| *gain >= self.shard_tolerance)?;
+            (load == 0 || to.load + load < from.load).then_some((load > 0, Reverse(shards * gain), load))
         })
     }
 
-    /// Returns the possible leadership transfer with the lowest rank. `rank` gets the group's load, the current
+    /// Returns the possible leadership transfer with the lowest rank. `rank` gets the transfer, the current
     /// leader's node and the new leader's node, and returns `None` to reject the transfer. Ties go to the lowest group
     /// id, and then to the lowest uuid of the new leader's node.
-    fn best<R: Ord>(&self, rank: impl Fn(u64, &Node, &Node) -> Option<R>) -> Option<Choice> {
+    fn best<R: Ord>(&self, rank: impl Fn(Choice, &Node, &Node) -> Option<R>) -> Option<Choice> {
         let ranked = self.choices.iter().filter_map(|choice| {
             let to = &self.nodes[choice.to];
-            Some(((rank(choice.load, &self.nodes[choice.from], to)?, choice.group, to.uuid), choice))
+            Some(((rank(*choice, &self.nodes[choice.from], to)?, choice.group, to.uuid), choice))
         });
         ranked.min_by(|(left, _), (right, _)| left.cmp(right)).map(|(_, choice)| *choice)
     }
 
     fn apply(&mut self, choice: Choice) {
         self.nodes[choice.from].count -= 1;
+        self.nodes[choice.from].shards -= choice.shards;
         self.nodes[choice.from].load -= choice.load;
         self.nodes[choice.to].count += 1;
+        self.nodes[choice.to].shards += choice.shards;
         self.nodes[choice.to].load += choice.load;
         self.choices.retain(|other| other.group != choice.group);
     }

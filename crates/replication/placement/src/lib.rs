@@ -5,8 +5,10 @@
 //!
 //! Start reading at [`slots`], which is used for routing. Then read [`mod@plan`], which assigns groups to nodes,
 //! beginning with the order of nodes that [`ring`] gives. In a running cluster, [`moves`] decides which replicas move,
-//! [`leaders`] which leaderships move, and [`regroup`] which shards change their group.
+//! within the space that [`disk`] allows, [`leaders`] which leaderships move, and [`regroup`] which shards change their
+//! group.
 
+pub mod disk;
 pub mod leaders;
 pub mod moves;
 pub mod plan;
@@ -14,7 +16,8 @@ pub mod regroup;
 pub mod ring;
 pub mod slots;
 
-pub use leaders::{GroupWithLeader, LeaderInput, LeaderTransfer, plan_leader_transfers};
+pub use disk::{Disk, Urgency};
+pub use leaders::{GroupWithLeader, LeaderInput, LeaderTransfer, plan_leader_chain, plan_leader_transfers};
 pub use moves::{MovePlannerInput, PlannedMove, plan_moves};
 pub use plan::{CurrentGroupPlacement, NodeState, Plan, PlanError, PlanInput, PlanNode, PlannedGroup, plan};
 pub use slots::{shard_of, slot, slots_of};

@@ -1,16 +1,22 @@
 //! Plans the moves of replicas in a running cluster.
 //!
-//! The planner lowers four numbers, the most urgent first:
+//! The planner lowers these numbers, the most urgent first:
 //! 1. The number of replicas on leaving nodes.
 //! 2. The number of missing and surplus replicas.
-//! 3. The number of pairs of replicas that belong to one group and share a zone.
-//! 4. The imbalance: the sum, over all nodes that are up, of the squared number of replicas divided by the weight.
+//! 3. The number of replicas on full disks.
+//! 4. The number of pairs of replicas that belong to one group and share a zone.
+//! 5. The number of replicas on filling disks.
+//! 6. The fill of the disks whose replicas take much more of them than the mean.
+//! 7. The imbalance: the sum, over all nodes that are up, of the squared number of replicas divided by the weight.
 //!    Here a replica counts once for each shard of its group.
 //!
-//! Every move lowers one of these four numbers, and never raises a number that comes earlier in the list. This also
+//! No move takes a [disk](crate::disk) below its reserve, whichever other moves of the plan are executed.
+//!
+//! Every move lowers one of these numbers, and never raises a number that comes earlier in the list. This also
 //! holds if the caller executes only part of a plan, by picking some groups and making only the first move of each. So
 //! a caller that alternates between planning and moving never returns to an earlier placement, and finally gets an
-//! empty plan. This assumes that the nodes stay the same.
+//! empty plan. This assumes that the nodes and the sizes stay the same. The first two kinds of moves may use a disk's
+//! margin, and the third half of it.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,14 +24,16 @@ use std::collections::BTreeMap;
 use conclave_types::NodeUuid;
 
 use crate::GroupIndex;
+use crate::disk::{Disk, Urgency};
 use crate::plan::{NodeState, PlanNode};
 
 mod balance;
 mod layout;
+mod space;
 
 use layout::{Layout, Step};
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MovePlannerInput {
     /// The cluster's nodes in any order, each listed once. A weight of 0 counts as 1.
     pub nodes: Vec<PlanNode>,
@@ -36,6 +44,10 @@ pub struct MovePlannerInput {
     pub groups: Vec<Vec<NodeUuid>>,
     /// The number of shards of each group. A missing size, or 0, counts as 1.
     pub sizes: Vec<u16>,
+    /// The size of one replica of each group. A missing size counts as 0.
+    pub bytes: Vec<u64>,
+    /// The disks of the nodes. A node without one has space for everything.
+    pub disks: BTreeMap<NodeUuid, Disk>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +60,7 @@ pub struct PlannedMove {
 }
 
 /// Returns the replica moves that the cluster needs, most urgent first. The list is empty only if no replica needs to
-/// move.
+/// move, or no disk has space for those that do.
 ///
 /// The list may name a group more than once, and a group's moves must be executed in order. Moves of different groups
 /// are independent, so the caller may skip all moves of any group.
@@ -66,10 +78,16 @@ pub fn plan_moves(input: &MovePlannerInput) -> Vec<PlannedMove> {
     append(&mut layout);
     move_until_done(&mut layout, |layout, group| step_towards_target_replica_count(layout, group, replication));
     append(&mut layout);
+    space::relieve_full_disks(&mut layout);
+    append(&mut layout);
     if all_staying_nodes_have_zones(&input.nodes) {
         move_until_done(&mut layout, spread_over_zones);
         append(&mut layout);
     }
+    space::relieve_filling_disks(&mut layout);
+    append(&mut layout);
+    space::even_out_fills(&mut layout);
+    append(&mut layout);
     balance::balance(&mut layout);
     append(&mut layout);
     moves
@@ -88,14 +106,18 @@ fn move_replica_off_leaving_node(layout: &Layout, group: GroupIndex, replication
     // Vacate first a node that is missing from the planner's input. Such nodes count as leaving and have the highest
     // indexes, so `max` picks one of them if there is any.
     let from = layout.holders_in_state(group, NodeState::Leaving).max()?;
-    let to =
-        if layout.holders(group).len() > replication { None } else { Some(best_node_for_new_replica(layout, group)?) };
+    let to = match layout.holders(group).len() > replication {
+        true => None,
+        false => Some(best_node_for_new_replica(layout, group, None, Urgency::Required)?),
+    };
     Some(Step { from: Some(from), to })
 }
 
 fn step_towards_target_replica_count(layout: &Layout, group: GroupIndex, replication: usize) -> Option<Step> {
     match layout.holders(group).len() {
-        count if count < replication => Some(Step { from: None, to: Some(best_node_for_new_replica(layout, group)?) }),
+        count if count < replication => {
+            Some(Step { from: None, to: Some(best_node_for_new_replica(layout, group, None, Urgency::Required)?) })
+        }
         count if count > replication => Some(Step { from: Some(node_to_lose_replica(layout, group)?), to: None }),
         _ => None,
     }
@@ -111,7 +133,8 @@ fn spread_over_zones(layout: &Layout, group: GroupIndex) -> Option<Step> {
     if !(0..layout.zone_count()).any(is_better) {
         return None;
     }
-    Some(Step { from: Some(node_to_lose_replica(layout, group)?), to: Some(best_node_for_new_replica(layout, group)?) })
+    let to = best_node_for_new_replica(layout, group, None, Urgency::Soon)?;
+    is_better(layout.nodes[to].zone).then_some(Step { from: Some(node_to_lose_replica(layout, group)?), to: Some(to) })
 }
 
 /// True if every node has a zone. Some nodes lack one during a rolling upgrade that introduces zones. Nodes that are
@@ -120,14 +143,24 @@ fn all_staying_nodes_have_zones(nodes: &[PlanNode]) -> bool {
     nodes.iter().all(|node| node.state == NodeState::Leaving || !node.zone.is_empty())
 }
 
-/// Chooses the node for a new replica. Prefers the zone with the fewest replicas of the group, then the emptiest node.
-/// The hash ring breaks ties.
-fn best_node_for_new_replica(layout: &Layout, group: GroupIndex) -> Option<usize> {
-    let free = layout.up_nodes().filter(|node| !layout.holders(group).contains(node));
+/// Chooses a node with space for a new replica, which may replace the one on the node `replaced` that is up. Prefers a
+/// disk that will not be filling, then the zone with the fewest replicas of the group, then a disk that stays within
+/// its share of the bytes, then the node with the fewest shards. The hash ring breaks ties.
+fn best_node_for_new_replica(
+    layout: &Layout,
+    group: GroupIndex,
+    replaced: Option<usize>,
+    urgency: Urgency,
+) -> Option<usize> {
+    let (bytes, mean_fill) = (layout.bytes(group), layout.mean_fill());
+    let vacated_zone = replaced.map(|node| layout.nodes[node].zone);
+    let free = layout.up_nodes_without(group).filter(|node| layout.nodes[*node].has_room(bytes, urgency));
     let rank = |node: usize| {
         let node = &layout.nodes[node];
         (
-            layout.replicas_in_zone(group, node.zone),
+            !node.has_room(bytes, Urgency::Soon),
+            layout.replicas_in_zone(group, node.zone) - usize::from(vacated_zone == Some(node.zone)),
+            node.disk.map_or(0, |disk| disk.excess_with(bytes, mean_fill)),
             node.fullness_with_replica_count(node.replicas + layout.size(group)),
         )
     };
@@ -135,11 +168,12 @@ fn best_node_for_new_replica(layout: &Layout, group: GroupIndex) -> Option<usize
 }
 
 /// Chooses the node whose replica of the group moves away. Prefers the zone with the most replicas of the group, then
-/// the fullest node, then the node farthest from the group on the hash ring.
+/// a filling disk, then the node with the most shards, then the node farthest from the group on the hash ring.
 fn node_to_lose_replica(layout: &Layout, group: GroupIndex) -> Option<usize> {
     let rank = |node: usize| {
         let node = &layout.nodes[node];
-        Reverse((layout.replicas_in_zone(group, node.zone), node.fullness()))
+        let is_filling = node.disk.is_some_and(|disk| disk.is_filling());
+        Reverse((layout.replicas_in_zone(group, node.zone), is_filling, node.fullness()))
     };
     let holders = layout.holders_in_state(group, NodeState::Up);
     nodes_with_lowest_rank(holders, rank).max_by_key(|node| layout.nodes[*node].hash_ring_distance_to_group(group))

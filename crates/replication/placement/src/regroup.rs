@@ -5,6 +5,8 @@
 //! 3. With too many groups, the smallest joins another on the same hosts.
 //! 4. Groups on the same hosts are evened out.
 //!
+//! An **alignment** moves a group to the hosts of another, so that rule 3 or 4 can apply.
+//!
 //! No merge makes a group that rule 2 would halve, so a caller that executes the plans finally gets an empty one.
 
 use std::cmp::Reverse;
@@ -45,7 +47,7 @@ pub struct PlannedReassignment {
     pub shards: BTreeSet<ShardId>,
 }
 
-/// Asks for the replicas of `group` to move to the hosts of `partner`, so that the two can merge.
+/// Asks for the replicas of `group` to move to the hosts of `partner`, so that the two can merge or even out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Alignment {
     pub group: GroupId,
@@ -63,16 +65,24 @@ pub fn plan_reassignments(input: &RegroupInput) -> Vec<PlannedReassignment> {
     planner.planned
 }
 
-/// Returns alignments while there are more than twice as many groups as wanted. Below that, copying is not worth it.
-pub fn plan_alignments(input: &RegroupInput) -> Vec<Alignment> {
+/// Returns alignments while there are more than twice as many groups as wanted, or while the groups are too unequal for
+/// even leadership. Otherwise, copying is not worth it. `has_room` tells whether a host has space for a group.
+pub fn plan_alignments(input: &RegroupInput, has_room: impl Fn(&GroupFacts, NodeUuid) -> bool) -> Vec<Alignment> {
     let planner = Planner::new(input);
+    let can_follow = |group: &GroupFacts, partner: &GroupFacts| {
+        partner.hosts.difference(&group.hosts).all(|host| has_room(group, *host))
+    };
     let wanted = planner.ordinary.len().saturating_sub(2 * planner.aim).min(MAX_AT_ONCE);
+    if wanted == 0 {
+        return planner.align_to_even_out(can_follow).into_iter().collect();
+    }
     let (mut alignments, mut taken) = (Vec::new(), BTreeSet::new());
     for group in &planner.ordinary {
         if alignments.len() == wanted || taken.contains(&group.id) || group.bytes() > MERGE_BYTES {
             continue;
         }
         let partners = planner.ordinary.iter().filter(|other| !taken.contains(&other.id) && planner.fit(group, other));
+        let partners = partners.filter(|other| can_follow(group, other));
         if let Some(partner) = partners.min_by_key(|other| group.hosts.difference(&other.hosts).count()) {
             taken.extend([group.id, partner.id]);
             alignments.push(Alignment { group: group.id, partner: partner.id });
@@ -82,7 +92,7 @@ pub fn plan_alignments(input: &RegroupInput) -> Vec<Alignment> {
 }
 
 impl GroupFacts {
-    fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.shards.values().sum()
     }
 
@@ -164,10 +174,31 @@ impl<'a> Planner<'a> {
             let gap = source.shards.len() - target.shards.len();
             let shards = source.last_shards(gap / 2);
             let bytes = target.bytes() + shards.iter().map(|shard| source.shards[shard]).sum::<u64>();
-            if gap > (self.fair_size() / 4).max(1) && bytes <= MERGE_BYTES && self.is_free(target) {
+            if gap > self.tolerated_gap() && bytes <= MERGE_BYTES && self.is_free(target) {
                 self.pass(source, Some(target.id), shards);
             }
         }
+    }
+
+    /// Pairs the smallest group with one of over twice its shards. A host that leads a single group cannot make up for
+    /// that group's size, so this applies below two groups for each host.
+    fn align_to_even_out(&self, can_follow: impl Fn(&GroupFacts, &GroupFacts) -> bool) -> Option<Alignment> {
+        let hosts: BTreeSet<&NodeUuid> = self.siblings.keys().copied().flatten().collect();
+        // Balancing waits for an alignment, so `even_out` must not refuse the pair for its bytes.
+        let are_light = self.ordinary.iter().all(|group| group.bytes() <= MERGE_BYTES / 2);
+        if !(self.aim..2 * hosts.len()).contains(&self.ordinary.len()) || !are_light {
+            return None;
+        }
+        let group = self.ordinary.iter().find(|group| group.id.is_shared())?;
+        let most = group.shards.len() + group.shards.len().max(self.tolerated_gap());
+        let partners = self.ordinary.iter().filter(|other| other.shards.len() > most && can_follow(group, other));
+        let partner = partners.min_by_key(|other| group.hosts.difference(&other.hosts).count())?;
+        Some(Alignment { group: group.id, partner: partner.id })
+    }
+
+    /// Returns the number of shards by which groups on the same hosts may differ.
+    fn tolerated_gap(&self) -> usize {
+        (self.fair_size() / 4).max(1)
     }
 
     fn fair_size(&self) -> usize {

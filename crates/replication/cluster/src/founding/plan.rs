@@ -35,8 +35,8 @@ pub(super) fn plan_groups(
     // A running cluster balances replicas more strictly than `plan` does, and would soon move some of them. Apply those
     // moves to the initial placement now, while the replicas have no data to copy.
     let holders = groups.iter().map(|group| group.nodes.clone()).collect();
-    for planned in plan_moves(&MovePlannerInput { nodes: input.nodes, replication, groups: holders, sizes: Vec::new() })
-    {
+    let input = MovePlannerInput { nodes: input.nodes, replication, groups: holders, ..Default::default() };
+    for planned in plan_moves(&input) {
         let nodes = &mut groups[usize::from(planned.group.0)].nodes;
         if let Some((node, to)) = nodes.iter_mut().find(|node| Some(**node) == planned.from).zip(planned.to) {
             *node = to;

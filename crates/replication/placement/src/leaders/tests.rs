@@ -14,7 +14,7 @@ fn cluster(counts: &[usize], load: u64) -> LeaderInput {
     let leaders = nodes().zip(counts).flat_map(|(node, count)| std::iter::repeat_n(node, *count));
     let led = |(group, leader)| {
         let candidates = nodes().filter(|node| *node != leader).collect();
-        GroupWithLeader { group: GroupIndex(group), leader, candidates, load }
+        GroupWithLeader { group: GroupIndex(group), leader, candidates, shards: 1, load }
     };
     LeaderInput { groups: (0..).zip(leaders).map(led).collect(), leaving: BTreeSet::new() }
 }
@@ -23,14 +23,18 @@ fn cluster(counts: &[usize], load: u64) -> LeaderInput {
 fn transfer(input: &mut LeaderInput, limit: usize) -> Vec<LeaderTransfer> {
     let transfers = plan_leader_transfers(input, limit);
     assert!(transfers.len() <= limit);
+    execute(input, &transfers);
+    transfers
+}
+
+fn execute(input: &mut LeaderInput, transfers: &[LeaderTransfer]) {
     assert_eq!(transfers.iter().map(|transfer| transfer.group).collect::<BTreeSet<_>>().len(), transfers.len());
-    for transfer in &transfers {
+    for transfer in transfers {
         assert!(!input.leaving.contains(&transfer.to));
         let led = &mut input.groups[usize::from(transfer.group.0)];
         let candidate = led.candidates.iter_mut().find(|node| **node == transfer.to).expect("target is a candidate");
         std::mem::swap(candidate, &mut led.leader);
     }
-    transfers
 }
 
 fn settle(input: &mut LeaderInput, limit: usize) -> Vec<LeaderTransfer> {
@@ -106,6 +110,36 @@ fn leaderships_are_transferred_first_from_a_node_that_is_leaving() {
     assert_eq!([0, 1, 2].map(|node| count(&input, node)), [20, 3, 0]);
 }
 
+/// Builds idle groups from their numbers of shards and their nodes, of which the first leads.
+fn sized(groups: &[(u16, &[u8])]) -> LeaderInput {
+    let led = |(group, (shards, nodes)): (u16, &(u16, &[u8]))| {
+        let candidates = nodes[1..].iter().copied().map(uuid).collect();
+        GroupWithLeader { group: GroupIndex(group), leader: uuid(nodes[0]), candidates, shards: *shards, load: 0 }
+    };
+    LeaderInput { groups: (0..).zip(groups).map(led).collect(), leaving: BTreeSet::new() }
+}
+
+#[test]
+fn nodes_that_lead_equally_many_groups_are_balanced_by_their_shards() {
+    let mut input = sized(&[(20, &[0, 1]), (20, &[0, 1]), (1, &[1, 0]), (1, &[1, 0])]);
+    assert_eq!(settle(&mut input, 4), [LeaderTransfer { group: GroupIndex(0), to: uuid(1) }]);
+}
+
+#[test]
+fn idle_node_gets_a_group_through_a_chain_unless_that_concentrates_load() {
+    let mut input = sized(&[(8, &[0, 1]), (8, &[0, 1]), (8, &[1, 2]), (8, &[2, 3])]);
+    let chain = [(3, 3), (2, 2), (0, 1)].map(|(group, to)| LeaderTransfer { group: GroupIndex(group), to: uuid(to) });
+    for load in [0, 1_000] {
+        input.groups.iter_mut().for_each(|led| led.load = load);
+        assert_eq!(plan_leader_transfers(&input, 4), []);
+        assert_eq!(plan_leader_chain(&input), chain);
+    }
+    let mut input = sized(&[(8, &[0, 1]), (8, &[0]), (8, &[1, 2]), (1, &[2])]);
+    assert_eq!(plan_leader_chain(&input).len(), 2);
+    input.groups[2..].iter_mut().for_each(|led| led.load = 1_000);
+    assert_eq!(plan_leader_chain(&input), []);
+}
+
 /// Generates clusters whose groups have up to three replicas, and are idle, busy or very busy.
 fn any_cluster() -> impl Strategy<Value = LeaderInput> {
     let load = prop_oneof![4 => 0..30_u64, 2 => 30..300_u64, 1 => 300..20_000_u64];
@@ -115,7 +149,7 @@ fn any_cluster() -> impl Strategy<Value = LeaderInput> {
             let leader = uuid(numbers[0] % nodes);
             let replicas: BTreeSet<_> = numbers.iter().map(|number| uuid(number % nodes)).collect();
             let candidates = replicas.into_iter().filter(|node| *node != leader).collect();
-            GroupWithLeader { group: GroupIndex(group), leader, candidates, load }
+            GroupWithLeader { group: GroupIndex(group), leader, candidates, shards: 1, load }
         };
         LeaderInput { groups: (0..).zip(groups).map(led).collect(), leaving: leaving.into_iter().map(uuid).collect() }
     })
@@ -128,6 +162,18 @@ proptest! {
         for led in input.groups.iter().filter(|led| input.leaving.contains(&led.leader)) {
             prop_assert!(led.candidates.iter().all(|node| input.leaving.contains(node)));
         }
+    }
+
+    #[test]
+    fn transfers_and_chains_of_unequal_groups_end(mut input in any_cluster(), sizes in prop::array::uniform32(1..20_u16)) {
+        input.groups.iter_mut().zip(sizes).for_each(|(led, shards)| led.shards = shards);
+        let has_ended = (0..100).any(|_| {
+            settle(&mut input, 4);
+            let chain = plan_leader_chain(&input);
+            execute(&mut input, &chain);
+            chain.is_empty()
+        });
+        prop_assert!(has_ended);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Moves replicas from fuller to emptier nodes, without worsening any group's spread over zones.
+//! Evens out the nodes' numbers of shards, without worsening any group's spread over zones or overfilling a disk.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -16,7 +16,8 @@ pub(super) fn balance(layout: &mut Layout) {
     let weight = up.iter().map(|node| u64::from(layout.nodes[*node].weight)).sum();
     let initial: Vec<u64> = layout.nodes.iter().map(|node| node.initial_replicas).collect();
     let tolerance = fullness(replicas, weight) * TOLERANCE_PERCENT / 100;
-    let mut balancer = Balancer { layout, up, tolerance, fewest: initial.clone(), most: initial };
+    let mean_fill = layout.mean_fill();
+    let mut balancer = Balancer { layout, up, tolerance, mean_fill, fewest: initial.clone(), most: initial };
     while balancer.sweep() {}
 }
 
@@ -25,6 +26,7 @@ struct Balancer<'a> {
     up: Vec<usize>,
     /// Largest difference in fullness (replicas per unit of weight) at which two nodes still count as balanced.
     tolerance: u64,
+    mean_fill: u64,
     /// For each node, its number of replicas if the caller executes only the balancing moves away from that node, and
     /// none to it. Only the first move of each group counts.
     fewest: Vec<u64>,
@@ -91,13 +93,9 @@ impl Balancer<'_> {
             && self.improves(size, (from, layout.nodes[from].replicas), (to, layout.nodes[to].replicas))
             && holders.contains(&from)
             && !holders.contains(&to)
-            && keeps_zone_spread(layout, group, from, layout.nodes[to].zone)
+            && layout.keeps_zone_spread(group, from, layout.nodes[to].zone)
+            && layout.nodes[to].disk.is_none_or(|disk| disk.takes_for_balance(layout.bytes(group), self.mean_fill))
     }
-}
-
-fn keeps_zone_spread(layout: &Layout, group: GroupIndex, from: usize, to_zone: usize) -> bool {
-    let from_zone = layout.nodes[from].zone;
-    from_zone == to_zone || layout.replicas_in_zone(group, to_zone) < layout.replicas_in_zone(group, from_zone)
 }
 
 /// Priority queue of groups that could move to one node. The group nearest to that node on the hash ring comes first.
@@ -133,7 +131,7 @@ impl Candidates {
             let receiver = &layout.nodes[to];
             let allowed = self.to_zone[from][receiver.zone].get_or_insert_with(|| {
                 let held = self.held[from].iter().copied();
-                held.filter(|group| keeps_zone_spread(layout, *group, from, receiver.zone)).collect()
+                held.filter(|group| layout.keeps_zone_spread(*group, from, receiver.zone)).collect()
             });
             let missing = allowed.iter().filter(|group| !layout.holders(**group).contains(&to));
             missing.map(|group| Reverse((receiver.hash_ring_distance_to_group(*group), *group))).collect()

@@ -7,6 +7,7 @@ use conclave_types::NodeUuid;
 
 use super::{MovePlannerInput, PlannedMove};
 use crate::GroupIndex;
+use crate::disk::{Disk, Urgency, mean_fill};
 use crate::plan::{NodeState, PlanNode};
 use crate::ring::RingPointsOfNode;
 
@@ -18,6 +19,7 @@ pub(super) struct Layout {
     up_nodes_in_zone: Vec<usize>,
     holders: Vec<Vec<usize>>,
     sizes: Vec<u64>,
+    bytes: Vec<u64>,
     /// For each group, true if a move has been planned.
     has_moved: Vec<bool>,
     moves: Vec<PlannedMove>,
@@ -33,6 +35,8 @@ pub(super) struct Node {
     pub(super) replicas: u64,
     /// Number of replicas before the first move.
     pub(super) initial_replicas: u64,
+    /// The node's disk, with the moves planned so far.
+    pub(super) disk: Option<Disk>,
     /// The node's points on the hash ring. Computed on first use, because planning for a balanced cluster does not need
     /// them.
     points: OnceCell<RingPointsOfNode>,
@@ -46,8 +50,13 @@ pub(super) struct Step {
 }
 
 impl Node {
-    fn new(uuid: NodeUuid, state: NodeState, zone: usize, weight: u16) -> Node {
-        Node { uuid, state, zone, weight: weight.max(1), replicas: 0, initial_replicas: 0, points: OnceCell::new() }
+    fn new(uuid: NodeUuid, state: NodeState, zone: usize, weight: u16, disk: Option<Disk>) -> Node {
+        let weight = weight.max(1);
+        Node { uuid, state, zone, weight, replicas: 0, initial_replicas: 0, disk, points: OnceCell::new() }
+    }
+
+    pub(super) fn has_room(&self, bytes: u64, urgency: Urgency) -> bool {
+        self.disk.is_none_or(|disk| disk.has_room(bytes, urgency))
     }
 
     pub(super) fn fullness(&self) -> u64 {
@@ -80,7 +89,7 @@ impl Layout {
         for node in by_uuid.values() {
             let unused_index = zones.len();
             let zone = *zones.entry(&node.zone).or_insert(unused_index);
-            nodes.push(Node::new(node.node, node.state, zone, node.weight));
+            nodes.push(Node::new(node.node, node.state, zone, node.weight, input.disks.get(&node.node).copied()));
         }
         let mut up_nodes_in_zone = vec![0; zones.len()];
         nodes.iter().filter(|node| node.state == NodeState::Up).for_each(|node| up_nodes_in_zone[node.zone] += 1);
@@ -93,7 +102,7 @@ impl Layout {
             let mut group = Vec::with_capacity(uuids.len());
             for uuid in uuids {
                 let node = *indexes.entry(key(*uuid)).or_insert_with(|| {
-                    nodes.push(Node::new(*uuid, NodeState::Leaving, 0, 1));
+                    nodes.push(Node::new(*uuid, NodeState::Leaving, 0, 1, None));
                     nodes.len() - 1
                 });
                 if !group.contains(&node) {
@@ -104,7 +113,8 @@ impl Layout {
             }
             holders.push(group);
         }
-        Layout { nodes, up_nodes_in_zone, has_moved: vec![false; holders.len()], holders, sizes, moves: Vec::new() }
+        let (has_moved, bytes) = (vec![false; holders.len()], input.bytes.clone());
+        Layout { nodes, up_nodes_in_zone, has_moved, holders, sizes, bytes, moves: Vec::new() }
     }
 
     pub(super) fn group_ids(&self) -> impl Iterator<Item = GroupIndex> {
@@ -115,12 +125,29 @@ impl Layout {
         self.sizes[usize::from(group.0)]
     }
 
+    pub(super) fn bytes(&self, group: GroupIndex) -> u64 {
+        self.bytes.get(usize::from(group.0)).copied().unwrap_or(0)
+    }
+
+    /// Returns the mean fill of the disks that stay.
+    pub(super) fn mean_fill(&self) -> u64 {
+        mean_fill(self.nodes.iter().filter(|node| node.state != NodeState::Leaving).flat_map(|node| &node.disk))
+    }
+
     pub(super) fn zone_count(&self) -> usize {
         self.up_nodes_in_zone.len()
     }
 
     pub(super) fn up_nodes(&self) -> impl Iterator<Item = usize> {
         (0..self.nodes.len()).filter(|node| self.nodes[*node].state == NodeState::Up)
+    }
+
+    pub(super) fn up_nodes_without(&self, group: GroupIndex) -> impl Iterator<Item = usize> {
+        self.up_nodes().filter(move |node| !self.holders(group).contains(node))
+    }
+
+    pub(super) fn groups_of(&self, node: usize) -> impl Iterator<Item = GroupIndex> {
+        self.group_ids().filter(move |group| self.holders(*group).contains(&node))
     }
 
     /// Returns the nodes that hold a replica of the group.
@@ -144,21 +171,29 @@ impl Layout {
         holders.count() < self.up_nodes_in_zone[zone]
     }
 
+    /// True if the group is spread no worse after its replica on `from` has moved to `to_zone`.
+    pub(super) fn keeps_zone_spread(&self, group: GroupIndex, from: usize, to_zone: usize) -> bool {
+        let from_zone = self.nodes[from].zone;
+        from_zone == to_zone || self.replicas_in_zone(group, to_zone) < self.replicas_in_zone(group, from_zone)
+    }
+
     pub(super) fn has_planned_move(&self, group: GroupIndex) -> bool {
         self.has_moved[usize::from(group.0)]
     }
 
     /// Records a move and updates the placement.
     pub(super) fn apply(&mut self, group: GroupIndex, step: Step) {
-        let size = self.size(group);
+        let (size, bytes) = (self.size(group), self.bytes(group));
         let holders = &mut self.holders[usize::from(group.0)];
         if let Some(from) = step.from {
             holders.retain(|node| *node != from);
             self.nodes[from].replicas -= size;
+            self.nodes[from].disk.iter_mut().for_each(|disk| disk.release(bytes));
         }
         if let Some(to) = step.to {
             holders.push(to);
             self.nodes[to].replicas += size;
+            self.nodes[to].disk.iter_mut().for_each(|disk| disk.receive(bytes));
         }
         self.has_moved[usize::from(group.0)] = true;
         let uuid = |node: usize| self.nodes[node].uuid;

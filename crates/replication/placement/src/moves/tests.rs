@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::plan::{PlanInput, plan};
 
+mod disks;
 mod properties;
 
 fn uuid(number: u8) -> NodeUuid {
@@ -20,7 +21,7 @@ fn up(number: u8, zone: &str) -> PlanNode {
 fn cluster(zones: &[&str], groups: &[&[u8]]) -> MovePlannerInput {
     let nodes = (0..).zip(zones).map(|(number, zone)| up(number, zone)).collect();
     let groups = groups.iter().map(|holders| holders.iter().copied().map(uuid).collect()).collect();
-    MovePlannerInput { nodes, replication: 3, groups, sizes: Vec::new() }
+    MovePlannerInput { nodes, replication: 3, groups, ..Default::default() }
 }
 
 /// Builds a newly founded cluster: places the replicas with [`plan`], and then carries out the moves that the move

@@ -1,6 +1,8 @@
 use super::*;
 use crate::{MovePlannerInput, NodeState, PlanInput, PlanNode, plan, plan_moves};
 
+mod leadership;
+
 const SHARDS: u16 = 128;
 const GIB: u64 = 1 << 30;
 
@@ -70,10 +72,11 @@ impl Cluster {
     fn move_replicas(&mut self) -> bool {
         let groups = self.input.groups.iter().map(|group| group.hosts.iter().copied().collect()).collect();
         let sizes = self.input.groups.iter().map(|group| group.shards.len() as u16).collect();
-        let planned = plan_moves(&MovePlannerInput { nodes: nodes(self.input.aim), replication: 3, groups, sizes });
+        let nodes = nodes(self.input.aim);
+        let planned = plan_moves(&MovePlannerInput { nodes, replication: 3, groups, sizes, ..Default::default() });
         let id = |index: crate::GroupIndex| self.input.groups[usize::from(index.0)].id;
         let mut moves: Vec<_> = planned.iter().map(|one| (id(one.group), one.from.unwrap(), one.to.unwrap())).collect();
-        let alignments = plan_alignments(&self.input);
+        let alignments = plan_alignments(&self.input, |_, _| true);
         if !alignments.is_empty() && moves.iter().all(|(_, from, _)| usize::from(from.0[0]) < self.input.aim) {
             moves.clear();
             for Alignment { group, partner } in alignments {

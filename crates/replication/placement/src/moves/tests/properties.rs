@@ -24,7 +24,7 @@ fn any_cluster() -> impl Strategy<Value = MovePlannerInput> {
                 distinct.into_iter().collect()
             };
             let groups = groups.into_iter().map(holders).collect();
-            MovePlannerInput { nodes: (0..).zip(nodes).map(node).collect(), replication, groups, sizes: Vec::new() }
+            MovePlannerInput { nodes: (0..).zip(nodes).map(node).collect(), replication, groups, ..Default::default() }
         },
     )
 }
