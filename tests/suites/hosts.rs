@@ -6,4 +6,5 @@ mod growth;
 mod interruptions;
 mod losses;
 mod placement;
+mod unequal_disks;
 mod wiped_folders;

@@ -19,7 +19,7 @@ const WRITTEN_ROOMS: usize = 2;
 /// Timeout of one test. A test normally takes far less, even on a busy machine.
 const TEST_WITHIN: Duration = Duration::from_secs(240);
 /// Number of lines of each log that a failed test prints.
-const LAST_LINES: usize = 40;
+pub const LAST_LINES: usize = 40;
 /// Exit code of a host that ends with an error message.
 const ERROR_EXIT_CODE: i32 = 1;
 
@@ -49,7 +49,7 @@ pub async fn with_cluster(
 }
 
 impl<'a> Fixture<'a> {
-    async fn open(cluster: &'a mut Cluster) -> Result<Fixture<'a>> {
+    pub async fn open(cluster: &'a mut Cluster) -> Result<Fixture<'a>> {
         let client = cluster.client_with_room("writer", "first").await?;
         let mut queues = Vec::new();
         for room in one_room_per_shard(&*cluster.table().await?)? {
@@ -63,7 +63,7 @@ impl<'a> Fixture<'a> {
         Ok(Fixture { cluster, writers, queues })
     }
 
-    async fn close(mut self) -> Result<()> {
+    pub async fn close(mut self) -> Result<()> {
         self.write_to_all_shards().await?;
         self.writers.close().await?.check()?;
         for queue in self.queues {
@@ -148,13 +148,15 @@ impl<'a> Fixture<'a> {
         Ok((0..self.cluster.hosts()).filter(has_replica).collect())
     }
 
-    /// Checks that the cluster table lists three replicas for every shard and for the metadata group.
+    /// Checks that the cluster table lists three replicas for every shard, and for the metadata group unless there are
+    /// five hosts.
     pub async fn check_three_replicas_per_group(&self) -> Result<()> {
         let table = self.cluster.table().await?;
         for (id, shard) in table.shards() {
             ensure!(shard.replicas.len() == 3, "shard {} has the replicas {:?}", id.0, shard.replicas);
         }
-        ensure!(table.meta_replicas.len() == 3, "the metadata group has the replicas {:?}", table.meta_replicas);
+        let (hosts, voters) = (table.nodes_not_removed().count(), &table.meta_replicas);
+        ensure!(voters.len() == if hosts < 5 { 3 } else { 5 }, "the metadata group has the replicas {voters:?}");
         Ok(())
     }
 }

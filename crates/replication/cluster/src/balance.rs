@@ -11,9 +11,13 @@ mod decide;
 mod health;
 mod leaders;
 mod load;
+mod metadata;
 mod plan;
 mod progress;
 mod regroup;
+mod renew;
+mod shortage;
+mod space;
 #[cfg(test)]
 mod tests;
 
@@ -39,6 +43,8 @@ use load::LoadMeter;
 pub use progress::{MoveProgress, MoveStep, Progress, progress};
 use regroup::Regrouper;
 pub use regroup::{is_regrouping, regrouping_advice};
+pub use shortage::{Shortage, shortages};
+use space::SpaceMemory;
 
 /// Pause between two rounds of balancing decisions, while replicas or leaders are moving.
 const BUSY_INTERVAL: Duration = Duration::from_millis(200);
@@ -63,6 +69,25 @@ impl Default for BalanceOptions {
         BalanceOptions {
             replace_after: Some(Duration::from_secs(30 * 60)),
             balance_leaders_after: Some(Duration::from_secs(30)),
+        }
+    }
+}
+
+/// Findings of the controller that only its own host can report. Empty on all other hosts.
+#[derive(Debug, Clone, Default)]
+pub struct SpaceFindings {
+    /// The hosts to which a move has lately turned back, by address, with the bytes that they lacked.
+    pub turned_back_bytes: BTreeMap<String, u64>,
+    /// Number of hosts on which a replica does not fit.
+    pub hosts_lacking_space: usize,
+}
+
+impl SpaceFindings {
+    fn of(health: &Health<'_>) -> SpaceFindings {
+        let by_address = |(node, bytes): (&NodeUuid, &u64)| Some((health.table.node(*node)?.address.clone(), *bytes));
+        SpaceFindings {
+            turned_back_bytes: health.turned_back.iter().filter_map(by_address).collect(),
+            hosts_lacking_space: shortage::unfit_replicas(health, &space::disks(health)).len(),
         }
     }
 }
@@ -113,6 +138,8 @@ struct Memory {
     ready: Since,
     load: LoadMeter,
     regrouper: Regrouper,
+    space: SpaceMemory,
+    renewals: renew::Renewals,
 }
 
 /// Records, for each node, the time since which a condition has been continuously true.
@@ -152,6 +179,7 @@ impl Controller {
 
     async fn run_rounds(&self, endpoint: &MetaEndpoint) {
         let mut memory = Memory::default();
+        *endpoint.space_findings.write() = SpaceFindings::default();
         let mut tables = endpoint.table.clone();
         loop {
             let table = tables.borrow_and_update().clone();
@@ -185,7 +213,17 @@ impl Controller {
         memory.load.observe(&health, now);
         let failing = memory.failing.observe(health.nodes_not_running_incoming_replica(), now);
         health.avoided = memory.avoided.observe(&failing, &away, now);
+        memory.space.observe(&mut health, now);
+        *endpoint.space_findings.write() = SpaceFindings::of(&health);
 
+        if let Some(change) = memory.renewals.decide(&health, now) {
+            let replicas = change.renew.clone();
+            match endpoint.commit(&MetaCommand::ChangePlacement(Box::new(change))).await {
+                Ok(_) => tracing::warn!(?replicas, "a replica is erased to make space for its snapshot"),
+                Err(reason) => tracing::info!(%reason, "the renewal of a replica was not recorded"),
+            }
+            return true;
+        }
         // Groups are halved before their replicas move, so that less is copied.
         if let Some(command) = memory.regrouper.decide(&health, &memory.load, now) {
             match endpoint.commit(&command).await {
@@ -209,9 +247,7 @@ impl Controller {
         }
         let Some(after) = self.balance_leaders_after else { return false };
         let settled = ready.into_iter().filter(|(_, ready)| *ready >= after).map(|(node, _)| node).collect();
-        let transfers = leaders::choose_leadership_transfers(&health, &settled, &memory.load);
-        let done = join_all(transfers.iter().map(|transfer| transfer.run(&self.client))).await;
-        done.contains(&true)
+        leaders::balance(&self.client, &health, &settled, &memory.load).await
     }
 }
 
@@ -224,7 +260,7 @@ fn log_placement_change(table: &ClusterTable, change: &ChangePlacement) {
         tracing::info!(host = address(Some(*node)), "a lost host has returned");
     }
     for group in &change.reverse {
-        tracing::info!(group = group.0, "a move turns back, because a host that it needs is away or draining");
+        tracing::info!(group = group.0, "a move turns back, because its new host is away, draining or short of space");
     }
     for begun in &change.begin {
         tracing::info!(group = begun.group.0, from = address(begun.from), to = address(begun.to), "a move begins");

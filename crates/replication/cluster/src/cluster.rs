@@ -12,19 +12,20 @@ use std::time::Duration;
 
 use conclave_network::Network;
 use conclave_proto::internal::v1::meta_service_server::MetaServiceServer;
+use conclave_proto::internal::v1::repair_service_server::RepairServiceServer;
 use conclave_raft::{Group, Leadership, OpenReplicaError, RaftNode};
 use conclave_storage::{Engine, EngineError};
 use conclave_transport::{GrpcTransport, PeerGate};
 use conclave_types::{FeatureLevel, GroupId, NodeUuid};
 use parking_lot::RwLock;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use crate::TableWatch;
 use crate::apply::MetaRefusal;
-use crate::balance::{BalanceOptions, Controller};
+use crate::balance::{BalanceOptions, Controller, SpaceFindings};
 use crate::client::{MetaClient, MetaClientError};
 use crate::command::MetaCommand;
 use crate::feature_level::Groups;
@@ -141,7 +142,7 @@ impl Cluster {
         let client = MetaClient::over(options.network.clone(), token.clone());
         let tables = watch::Sender::new(None);
         let peers =
-            PeerCheck::start(&options.advertise, &folder, client.clone(), tables.subscribe(), &raft, &*engine).await?;
+            PeerCheck::start(&options.advertise, &folder, client.clone(), tables.clone(), &raft, &*engine).await?;
         transport.set_gate(peers.clone());
         retired::finish_interrupted_replica_erasures(&*engine, &raft).await?;
         let group = match meta_replica::known(&folder, &*engine)? {
@@ -154,6 +155,7 @@ impl Cluster {
         let following = SubscribingHost { address, seeds: seeds.clone(), is_founder };
         let follower = TableClient::for_host(following, client.clone(), tables.clone());
         let cancelled = CancellationToken::new();
+        let (repairs, repaired) = mpsc::channel(1);
         let endpoint = Arc::new(MetaEndpoint {
             token,
             node: folder.node(),
@@ -165,7 +167,11 @@ impl Cluster {
             table: follower.table(),
             leaders: led,
             group: RwLock::new(group),
+            space_findings: RwLock::default(),
             peers,
+            client: client.clone(),
+            engine: engine.clone(),
+            repairs,
             cancelled: cancelled.clone(),
         });
         let (failed, failure) = watch::channel(None);
@@ -187,7 +193,7 @@ impl Cluster {
         let store = folder.store();
         let keeper = meta_replica::Keeper { endpoint, client, controller, groups, store, raft, engine, table: tables };
         cluster.tasks.spawn(async move {
-            if let Err(reason) = keeper.run().await {
+            if let Err(reason) = Box::pin(keeper.run(repaired)).await {
                 tracing::error!(%reason, "this host's replica of the metadata group cannot be opened or erased");
             }
         });
@@ -221,9 +227,23 @@ impl Cluster {
         self.endpoint.group()
     }
 
+    /// Returns what the controller has found out about disks, if it runs on this host.
+    pub fn space_findings(&self) -> SpaceFindings {
+        let leads = |group: Group| matches!(*group.leadership().borrow(), Leadership::Leader { .. });
+        match self.meta_group().is_some_and(leads) {
+            true => self.endpoint.space_findings.read().clone(),
+            false => SpaceFindings::default(),
+        }
+    }
+
     /// Returns the metadata gRPC service, which the host must serve on its internal address.
     pub fn meta_service(&self) -> MetaServiceServer<MetaEndpoint> {
         self.endpoint.clone().into_service()
+    }
+
+    /// Returns the service for repairs, which the host must serve beside [`Cluster::meta_service`].
+    pub fn repair_service(&self) -> RepairServiceServer<MetaEndpoint> {
+        RepairServiceServer::from_arc(self.endpoint.clone())
     }
 
     /// Commits a command through the metadata leader, local or remote. Retries for at most 10 s.

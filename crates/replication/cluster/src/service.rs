@@ -10,20 +10,23 @@ use conclave_proto::internal::v1::{
     WatchLeadersRequest, WatchLeadersResponse, WatchTableRequest, WatchTableResponse,
 };
 use conclave_raft::{Group, ProposeError};
+use conclave_storage::Engine;
 use conclave_transport::{PeerGate, PeerProcess};
 use conclave_types::{FeatureLevel, NodeUuid};
 use futures::{Stream, StreamExt, stream};
 use parking_lot::RwLock;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
 use crate::TableWatch;
-use crate::client::LEADER_KEY;
+use crate::balance::SpaceFindings;
+use crate::client::{LEADER_KEY, MetaClient};
 use crate::command::MetaCommand;
 use crate::feature_level::refusal_of_proposer;
 use crate::leaders::{LeaderHint, LeaderHints};
 use crate::machine::{MetaOutcome, MetaReply};
+use crate::meta_replica::RepairedTable;
 use crate::peer_check::{PeerCheck, VisitError};
 use crate::proof;
 use crate::table::wire::node_uuid;
@@ -42,7 +45,13 @@ pub struct MetaEndpoint {
     pub(crate) leaders: watch::Receiver<LeaderHints>,
     /// This host's replica of the metadata group. Changes when a replica moves to or from this host.
     pub(crate) group: RwLock<Option<Group>>,
+    /// The findings of this host's controller in its last round, which may be long ago.
+    pub(crate) space_findings: RwLock<SpaceFindings>,
     pub(crate) peers: Arc<PeerCheck>,
+    pub(crate) client: MetaClient,
+    pub(crate) engine: Arc<dyn Engine>,
+    /// Passes a repaired table to the task that runs this host's metadata replica.
+    pub(crate) repairs: mpsc::Sender<RepairedTable>,
     pub(crate) cancelled: CancellationToken,
 }
 
@@ -146,6 +155,7 @@ impl MetaService for MetaEndpoint {
             proof: Bytes::copy_from_slice(&proof),
             zone: self.zone.clone(),
             cluster_uuid: table.as_ref().map(|table| Bytes::copy_from_slice(&table.cluster.0)).unwrap_or_default(),
+            table_revision: table.as_ref().map_or(0, |table| table.revision.0),
             knows_caller: table.is_some_and(|table| table.node(caller).is_some()),
             feature_level: FeatureLevel::LATEST.0,
             starts: Some(self.peers.record().to_wire()),
@@ -225,6 +235,11 @@ impl MetaService for MetaEndpoint {
                 VisitError::Copy(copy) => Status::failed_precondition(copy.to_string()),
                 unclear => Status::unavailable(unclear.to_string()),
             })?;
+        }
+        // The operator's machine may be cut off from hosts that this one still reaches.
+        if let (MetaCommand::GiveUpNodes(command), Some(table)) = (&command, &table) {
+            let checked = crate::repair::check_silent(&self.client, table, &command.lost).await;
+            checked.map_err(|refusal| Status::failed_precondition(refusal.to_string()))?;
         }
         let outcome = self.commit(&command).await.map_err(status)?;
         Ok(Response::new(ProposeResponse { revision: outcome.revision.0, changed: outcome.changed }))

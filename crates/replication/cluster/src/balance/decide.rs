@@ -4,10 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use conclave_proto::internal::v1::GetHostStatusResponse;
 use conclave_types::{GroupId, NodeUuid};
 
 use super::health::Health;
 use super::plan::waiting_moves;
+use super::space::unfit_target;
 use crate::command::{ChangePlacement, PendingReplicaMove};
 use crate::table::{Move, NodeState, Replica};
 
@@ -46,7 +48,12 @@ pub(super) fn decide(health: &Health<'_>, waits: &Waits, rules: &Rules) -> Chang
     // Raise the number of replicas per shard only when enough hosts are up for the configured number, so that groups
     // never stay at two replicas. A group of two stops when either host stops, so it is less available than a single
     // replica.
-    let up = table.nodes.values().filter(|node| node.state == NodeState::Up && health.answers(node.node)).count();
+    let can_hold_replicas = |node: NodeUuid| {
+        let has_space =
+            |host: &GetHostStatusResponse| host.disk.is_none_or(|disk| disk.free_bytes >= disk.reserve_bytes);
+        health.reports.get(&node).is_some_and(|host| has_space(host) || table.replicas_held_by(node) > 0)
+    };
+    let up = table.nodes.values().filter(|node| node.state == NodeState::Up && can_hold_replicas(node.node)).count();
     if up >= rules.replication {
         change.replication = table.replication.max(rules.replication);
     }
@@ -88,7 +95,7 @@ fn assess_move(health: &Health<'_>, group: GroupId, running: &Move, is_given_up:
     let votes = |replica: &Replica| status.voters.contains(&replica.replica.0);
     let listed = health.table.members(group).map(|(replica, _)| replica);
     let learning: Vec<NodeUuid> = listed.filter(|replica| !votes(replica)).map(|replica| replica.node).collect();
-    let is_stuck = learning.iter().any(|node| is_given_up(*node));
+    let is_stuck = learning.iter().any(|node| is_given_up(*node)) || unfit_target(health, group).is_some();
     let target_learns = running.to.is_some_and(|node| learning.contains(&node));
     let leaving_votes = running.from.as_ref().map(votes);
     match (leaving_votes, target_learns) {

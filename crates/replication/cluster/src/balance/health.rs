@@ -20,6 +20,10 @@ pub struct Health<'a> {
     pub reports: &'a Reports,
     /// The nodes that get no new replicas for now, because they recently could not run one.
     pub avoided: BTreeSet<NodeUuid>,
+    /// The nodes that get no new replicas for now because one has not fitted, with the bytes that they lacked.
+    pub turned_back: BTreeMap<NodeUuid, u64>,
+    /// Size of the replicas that have just left each node, whose space may not be free yet.
+    pub erasing_bytes: BTreeMap<NodeUuid, u64>,
     /// The reported status of every running replica. The key needs no group, because replica ids are unique in the
     /// whole cluster.
     replicas: BTreeMap<ReplicaId, &'a ShardStatus>,
@@ -29,14 +33,20 @@ pub struct Health<'a> {
 
 impl<'a> Health<'a> {
     pub fn new(table: &'a ClusterTable, reports: &'a Reports) -> Self {
-        let reported = reports.values().flat_map(|host| host.shards.iter().chain(&host.metadata));
-        let groups = reports.values().flat_map(|host| &host.groups);
+        // Replicas on a disk that hangs can neither vote nor acknowledge, so they do not count as running.
+        let working = reports.values().filter(|host| !host.disk_hangs);
+        let reported = working.clone().flat_map(|host| host.shards.iter().chain(&host.metadata));
+        let groups = working.flat_map(|host| &host.groups);
         let reported = reported.chain(groups.clone().flat_map(|report| &report.replica));
         let groups =
             groups.filter_map(|report| Some((ReplicaId(report.replica.as_ref()?.replica_id), report))).collect();
         let running = reported.filter(|status| status.stopped_reason.is_none());
         let replicas = running.map(|status| (ReplicaId(status.replica_id), status)).collect();
-        Health { table, reports, avoided: BTreeSet::new(), replicas, groups }
+        let node_at = |address: &String| table.nodes_not_removed().find(|node| node.address == *address);
+        let turned_back = reports.values().flat_map(|host| &host.turned_back_bytes);
+        let turned_back = turned_back.filter_map(|(address, bytes)| Some((node_at(address)?.node, *bytes))).collect();
+        let (avoided, erasing_bytes) = Default::default();
+        Health { table, reports, avoided, turned_back, erasing_bytes, replicas, groups }
     }
 
     pub fn status(&self, replica: Replica) -> Option<&'a ShardStatus> {
@@ -49,6 +59,16 @@ impl<'a> Health<'a> {
 
     pub fn report_of_leader(&self, group: GroupId) -> Option<&'a GroupReport> {
         self.report(self.leader(group)?.0)
+    }
+
+    /// Returns the size of one replica of the group, or 0 while the group has no leader.
+    pub fn bytes(&self, group: GroupId) -> u64 {
+        self.report_of_leader(group).map_or(0, |report| report.shard_bytes.values().sum())
+    }
+
+    /// Returns the space that the replica's disk lacks for it, if any.
+    pub fn lacking_bytes(&self, replica: Replica) -> Option<u64> {
+        self.report(replica)?.lacking_bytes
     }
 
     pub fn answers(&self, node: NodeUuid) -> bool {

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use conclave_placement::{GroupIndex, GroupWithLeader, LeaderInput, plan_leader_transfers};
+use conclave_placement::{
+    GroupIndex, GroupWithLeader, LeaderInput, LeaderTransfer, plan_leader_chain, plan_leader_transfers,
+};
 use conclave_types::{GroupId, NodeUuid, ReplicaId, ShardId};
+use futures::future::join_all;
 
 use super::health::Health;
 use super::load::LoadMeter;
@@ -24,7 +27,7 @@ pub(super) struct Transfer {
 
 impl Transfer {
     /// Asks the shard's leader to transfer its leadership. Returns true if the transfer succeeded.
-    pub async fn run(&self, client: &MetaClient) -> bool {
+    async fn run(&self, client: &MetaClient) -> bool {
         let done = client.transfer_leadership(&self.leader, self.shard, self.to).await;
         match &done {
             Ok(()) => tracing::info!(shard = self.shard.0, from = self.leader, "moved a leader to balance the hosts"),
@@ -34,12 +37,42 @@ impl Transfer {
     }
 }
 
-/// Chooses the next leadership transfers. Only the hosts in `settled`, which have been ready for long enough, can
-/// become leaders.
+/// Transfers some leaderships, and returns true if one has moved. Only the hosts in `settled`, which have been ready
+/// for long enough, can become leaders.
+pub(super) async fn balance(
+    client: &MetaClient,
+    health: &Health<'_>,
+    settled: &BTreeSet<NodeUuid>,
+    load: &LoadMeter,
+) -> bool {
+    let transfers = choose_leadership_transfers(health, settled, load);
+    if !transfers.is_empty() {
+        return join_all(transfers.iter().map(|transfer| transfer.run(client))).await.contains(&true);
+    }
+    let mut has_moved = false;
+    for transfer in choose(health, settled, load, plan_leader_chain) {
+        if !transfer.run(client).await {
+            break;
+        }
+        has_moved = true;
+    }
+    has_moved
+}
+
+/// Chooses transfers that can run at the same time.
 pub(super) fn choose_leadership_transfers(
     health: &Health<'_>,
     settled: &BTreeSet<NodeUuid>,
     load: &LoadMeter,
+) -> Vec<Transfer> {
+    choose(health, settled, load, |input| plan_leader_transfers(input, MAX_TRANSFERS))
+}
+
+fn choose(
+    health: &Health<'_>,
+    settled: &BTreeSet<NodeUuid>,
+    load: &LoadMeter,
+    plan: fn(&LeaderInput) -> Vec<LeaderTransfer>,
 ) -> Vec<Transfer> {
     let table = health.table;
     let ids: Vec<GroupId> = table.groups().filter(|group| !table.shards_of(*group).is_empty()).collect();
@@ -47,13 +80,14 @@ pub(super) fn choose_leadership_transfers(
         let leader = health.leader(*group)?.0.node;
         let voters = health.healthy_voters(*group).into_iter().map(|replica| replica.node);
         let candidates = voters.filter(|node| *node != leader && settled.contains(node)).collect();
-        Some(GroupWithLeader { group: GroupIndex(index), leader, candidates, load: load.writes_per_second(*group) })
+        let (shards, load) = (table.shards_of(*group).len() as u16, load.writes_per_second(*group));
+        Some(GroupWithLeader { group: GroupIndex(index), leader, candidates, shards, load })
     };
     let input = LeaderInput {
         groups: ids.iter().zip(0..).filter_map(led).collect(),
         leaving: table.nodes.values().filter(|node| node.state != NodeState::Up).map(|node| node.node).collect(),
     };
-    let transfers = plan_leader_transfers(&input, MAX_TRANSFERS).into_iter().filter_map(|planned| {
+    let transfers = plan(&input).into_iter().filter_map(|planned| {
         let group = ids[usize::from(planned.group.0)];
         let leader = table.node(health.leader(group)?.0.node)?.address.clone();
         let to = table.placement(group)?.replica_on(planned.to)?.replica;

@@ -1,13 +1,15 @@
 //! Asks the placement planner which replicas still have to move to other hosts.
 
-use conclave_placement::regroup::{Alignment, plan_alignments};
-use conclave_placement::{MovePlannerInput, NodeState as PlanState, PlanNode, plan_moves};
+use conclave_placement::regroup::{Alignment, GroupFacts, plan_alignments};
+use conclave_placement::{MovePlannerInput, NodeState as PlanState, PlanNode, Urgency, plan_moves};
 use conclave_types::{GroupId, NodeUuid};
 
 use super::health::Health;
+use super::metadata::wanted_voters;
 use super::regroup::planner_input;
+use super::space::{Disks, disks};
 use crate::command::PendingReplicaMove;
-use crate::table::{ClusterTable, Node, NodeState};
+use crate::table::{Node, NodeState};
 
 /// Returns the replica moves that will still be needed once the running moves have ended, most urgent first. The list
 /// may have several moves for one group.
@@ -16,15 +18,18 @@ pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<PendingReplicaMove> {
     let nodes: Vec<PlanNode> =
         table.nodes_not_removed().filter_map(|node| describe_node_for_planner(health, node)).collect();
     let holders = |group| -> Vec<NodeUuid> { table.members(group).map(|(replica, _)| replica.node).collect() };
+    let mut disks = disks(health);
     let metadata = MovePlannerInput {
         nodes: nodes.clone(),
-        replication: target_metadata_replica_count(table),
+        replication: wanted_voters(health, &disks),
         groups: vec![holders(GroupId::META)],
-        sizes: Vec::new(),
+        disks: disks.clone(),
+        ..Default::default()
     };
     let ids: Vec<GroupId> = table.grouping.placements.keys().copied().collect();
     let (groups, sizes) = ids.iter().map(|group| (holders(*group), table.shards_of(*group).len() as u16)).unzip();
-    let shards = MovePlannerInput { nodes, replication: table.replication, groups, sizes };
+    let bytes = ids.iter().map(|group| health.bytes(*group)).collect();
+    let shards = MovePlannerInput { nodes, replication: table.replication, groups, sizes, bytes, disks: disks.clone() };
     let of_metadata = plan_moves(&metadata).into_iter().map(|planned| (GroupId::META, planned));
     let of_shards = plan_moves(&shards).into_iter().map(|planned| (ids[usize::from(planned.group.0)], planned));
     let waiting = of_metadata.chain(of_shards).map(|(group, planned)| {
@@ -35,17 +40,37 @@ pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<PendingReplicaMove> {
         PendingReplicaMove { group, from: learner.or(planned.from), to: planned.to }
     });
     let waiting: Vec<_> = waiting.collect();
-    let alignments = planner_input(health).as_ref().map(plan_alignments).unwrap_or_default();
-    // Balancing would undo the alignments, so it waits until the groups have merged.
-    if alignments.is_empty() || !waiting.iter().all(|waiting| only_balances(health, waiting)) {
+    let fits = |group: &GroupFacts, node: NodeUuid| has_room(&disks, node, group.bytes());
+    let alignments = planner_input(health).map(|input| plan_alignments(&input, fits)).unwrap_or_default();
+    // Balancing would undo the alignments, so it waits until the groups have exchanged their shards.
+    if alignments.is_empty() || !waiting.iter().all(|waiting| only_balances(health, &disks, waiting)) {
         return waiting;
     }
-    alignments.into_iter().filter_map(|alignment| next_aligning_move(health, alignment)).collect()
+    let aligning = alignments.into_iter().filter_map(|alignment| next_aligning_move(health, alignment));
+    aligning
+        .filter(|aligning| aligning.to.is_some_and(|to| claim(&mut disks, to, health.bytes(aligning.group))))
+        .collect()
 }
 
-fn only_balances(health: &Health<'_>, waiting: &PendingReplicaMove) -> bool {
+fn only_balances(health: &Health<'_>, disks: &Disks, waiting: &PendingReplicaMove) -> bool {
     let stays = |node| health.answers(node) && health.table.node(node).is_some_and(|node| node.state == NodeState::Up);
-    waiting.group != GroupId::META && waiting.to.is_some() && waiting.from.is_some_and(stays)
+    let is_filling = |node| disks.get(&node).is_some_and(|disk| disk.is_filling());
+    waiting.group != GroupId::META
+        && waiting.to.is_some()
+        && waiting.from.is_some_and(|node| stays(node) && !is_filling(node))
+}
+
+fn has_room(disks: &Disks, node: NodeUuid, bytes: u64) -> bool {
+    disks.get(&node).is_none_or(|disk| disk.has_room(bytes, Urgency::Optional))
+}
+
+/// Sets space aside for a replica. Returns false if the disk has too little.
+fn claim(disks: &mut Disks, node: NodeUuid, bytes: u64) -> bool {
+    let fits = has_room(disks, node, bytes);
+    if fits && let Some(disk) = disks.get_mut(&node) {
+        disk.receive(bytes);
+    }
+    fits
 }
 
 /// Prefers a move within one zone, which keeps the group's spread.
@@ -73,14 +98,4 @@ fn describe_node_for_planner(health: &Health<'_>, node: &Node) -> Option<PlanNod
         (_, false) => PlanState::Draining,
     };
     Some(PlanNode { node: node.node, zone: node.zone.clone(), weight: 1, state })
-}
-
-/// Returns the number of replicas that the metadata group should have. The number is at most three, except that a group
-/// that already has five replicas keeps five while at least five hosts are up.
-fn target_metadata_replica_count(table: &ClusterTable) -> usize {
-    let remaining = table.nodes.values().filter(|node| node.state == NodeState::Up).count();
-    match table.meta_replicas.len() {
-        5.. if remaining >= 5 => 5,
-        present => present.max(table.replication).min(3),
-    }
 }

@@ -8,6 +8,8 @@ use super::Reports;
 use super::decide::may_begin_move;
 use super::health::Health;
 use super::plan::waiting_moves;
+use super::shortage::blocked_move;
+use super::space::disks;
 use crate::apply::MOVES_FEATURE_LEVEL;
 use crate::command::PendingReplicaMove;
 use crate::table::{ClusterTable, Move};
@@ -17,7 +19,7 @@ pub struct Progress {
     pub running: Vec<MoveProgress>,
     /// The moves that are planned and have not begun, most urgent first.
     pub waiting: Vec<PendingReplicaMove>,
-    /// The reason why none of the waiting moves can begin.
+    /// The reason why none of the waiting moves can begin, or why a needed move cannot be planned.
     pub paused: Option<String>,
 }
 
@@ -91,7 +93,11 @@ fn describe(health: &Health<'_>, group: GroupId, running: &Move) -> MoveProgress
 }
 
 fn reason_for_pause(health: &Health<'_>, waiting: &[PendingReplicaMove]) -> Option<String> {
-    let first = waiting.first()?;
+    let Some(first) = waiting.first() else {
+        let (group, hosts) = blocked_move(health, &disks(health))?;
+        let host = &hosts.first()?.address;
+        return Some(format!("no disk has space for {group}; enlarge one, such as that of {host}, or add a host"));
+    };
     if health.table.feature_level < MOVES_FEATURE_LEVEL {
         return Some("replicas move only after all hosts are upgraded".into());
     }

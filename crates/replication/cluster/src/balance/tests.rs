@@ -1,6 +1,9 @@
 //! Tests the decisions about replica moves against a model of the hosts. A round is one step of the model. When a
 //! decision changes a Raft group's members in the cluster table, the group adopts these members one round later.
 
+mod disks;
+mod metadata;
+
 use std::collections::BTreeSet;
 
 use conclave_proto::internal::v1::{GroupReport, ShardStatus};
