@@ -106,6 +106,19 @@ tests:
             runbook: "docs/alerts.md#conclavemovesstuck"}}]}
       - {alertname: ConclaveMovesStuck, eval_time: 61m, exp_alerts: []}
 
+  - name: a replica does not fit for a minute, and later for long while the metadata group changes its leader
+    interval: 1m
+    input_series:
+      - {series: 'conclave_hosts_lacking_space{job="conclave", instance="a"}', values: 1 0x18 1x5 0x20}
+      - {series: 'conclave_hosts_lacking_space{job="conclave", instance="b"}', values: 0x27 1x18}
+    alert_rule_test:
+      - {alertname: ConclaveReplicaDoesNotFit, eval_time: 12m, exp_alerts: []}
+      - {alertname: ConclaveReplicaDoesNotFit, eval_time: 32m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave},
+          exp_annotations: {
+            summary: "A disk has no space for a replica. `conclave status` names the host.",
+            runbook: "docs/alerts.md#conclavereplicadoesnotfit"}}]}
+
   - name: all moves have ended, but a host that is cut off still reports one
     interval: 1m
     input_series:
@@ -282,6 +295,20 @@ tests:
             summary: "A host lost its store and was rebuilt from the others. If it happens again, replace its disk.",
             runbook: "docs/alerts.md#conclavestorereplaced"}}]}
       - {alertname: ConclaveStoreReplaced, eval_time: 70m, exp_alerts: []}
+
+  - name: one disk hangs until its host exits, and one stalls briefly
+    interval: 1m
+    input_series:
+      - {series: 'conclave_log_write_age_seconds{job="conclave", instance="a"}', values: 0 0 45 stale}
+      - {series: 'conclave_log_write_age_seconds{job="conclave", instance="b"}', values: 0 4 0x10}
+    alert_rule_test:
+      - {alertname: ConclaveDiskHung, eval_time: 1m, exp_alerts: []}
+      - {alertname: ConclaveDiskHung, eval_time: 5m, exp_alerts: [{
+          exp_labels: {severity: critical, job: conclave, instance: a},
+          exp_annotations: {
+            summary: "The disk of a host has not finished a write for more than 10 s.",
+            runbook: "docs/alerts.md#conclavediskhung"}}]}
+      - {alertname: ConclaveDiskHung, eval_time: 8m, exp_alerts: []}
 
   - name: one disk is slow, one is fast and one is idle
     interval: 1m

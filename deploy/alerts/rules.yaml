@@ -102,6 +102,15 @@ groups:
           summary: Replicas are moving between hosts, but no move has ended for half an hour.
           runbook: docs/alerts.md#conclavemovesstuck
 
+      - alert: ConclaveReplicaDoesNotFit
+        expr: |-
+          max by (job) (max_over_time(conclave_hosts_lacking_space{job=~"conclave.*"}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A disk has no space for a replica. `conclave status` names the host.
+          runbook: docs/alerts.md#conclavereplicadoesnotfit
+
       # A replica that is still being copied counts as running. ConclaveMovesStuck fires if the copy does not end.
       - alert: ConclaveShardLacksReplica
         expr: |-
@@ -157,6 +166,14 @@ groups:
         annotations:
           summary: Clients send more than the disk of a host takes, so their writes wait.
           runbook: docs/alerts.md#conclavewritesslowed
+
+      - alert: ConclaveDiskHung
+        expr: |-
+          max_over_time(conclave_log_write_age_seconds{job=~"conclave.*"}[5m]) > 10
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of a host has not finished a write for more than 10 s.
+          runbook: docs/alerts.md#conclavediskhung
 
       - alert: ConclaveDiskSlow
         expr: |-

@@ -1353,6 +1353,7 @@ spec:
               containerPort: 7101
           # Startup and liveness ask for no majority: a host that waits for others must not be killed for it. Readiness tells
           # the disruption budget and upgrades whether another host may stop: only once this one has caught up.
+          # A disk that hangs fails readiness only: the host exits by itself if the others can go on without it.
           startupProbe:
             httpGet:
               path: /metrics
@@ -2116,6 +2117,15 @@ spec:
       for: 30m
       labels:
         severity: warning
+    - alert: ConclaveReplicaDoesNotFit
+      annotations:
+        runbook: docs/alerts.md#conclavereplicadoesnotfit
+        summary: A disk has no space for a replica. `conclave status` names the host.
+      expr: max by (job) (max_over_time(conclave_hosts_lacking_space{job="rooms/conclave-rooms"}[5m]))
+        > 0
+      for: 10m
+      labels:
+        severity: warning
     - alert: ConclaveShardLacksReplica
       annotations:
         runbook: docs/alerts.md#conclaveshardlacksreplica
@@ -2168,6 +2178,14 @@ spec:
       for: 15m
       labels:
         severity: warning
+    - alert: ConclaveDiskHung
+      annotations:
+        runbook: docs/alerts.md#conclavediskhung
+        summary: The disk of a host has not finished a write for more than 10 s.
+      expr: max_over_time(conclave_log_write_age_seconds{job="rooms/conclave-rooms"}[5m])
+        > 10
+      labels:
+        severity: critical
     - alert: ConclaveDiskSlow
       annotations:
         runbook: docs/alerts.md#conclavediskslow

@@ -1,4 +1,4 @@
-//! Triggers the alerts about a host's store and replicas by real faults. Each test starts with one host and one shard.
+//! Triggers the alerts about a host's store and replicas by real faults. Each test starts with one shard.
 
 use std::fs;
 use std::path::Path;
@@ -79,6 +79,28 @@ async fn repeated_crashes_of_a_leader_and_slow_syncs_trigger_their_alerts() -> R
     .await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sync_that_does_not_end_triggers_its_alert() -> Result<()> {
+    if !prometheus::is_installed("sync_that_does_not_end_triggers_its_alert") {
+        return Ok(());
+    }
+    monitor(Cluster::start(1, 1).await?, async |monitored, client| {
+        let switch = monitored.cluster.folder().join("hung");
+        let point = format!("log-synced:600000:{}", switch.display());
+        monitored.cluster.set_host_environment(0, "CONCLAVE_SLOW_POINT", Some(&point));
+        monitored.cluster.kill_host(0)?;
+        monitored.cluster.start_host(0)?;
+        monitored.wait_for_new_sample("conclave_replica_term").await?;
+        monitored.wait_for_data("conclave_replica_leading == 1").await?;
+
+        fs::write(&switch, "")?;
+        let mut load = JoinSet::new();
+        load.spawn(write_continuously(client));
+        monitored.wait_until_firing("ConclaveDiskHung").await
+    })
+    .await
+}
+
 /// Makes every flush of a running store hang, like a disk that no longer answers when a file is created. Creates named
 /// pipes with the names of RocksDB's next SST files. RocksDB then blocks when it opens such a file, because opening a
 /// pipe for writing waits for a reader.
@@ -152,6 +174,23 @@ async fn slow_copy_of_a_shard_triggers_the_alert_for_stuck_moves() -> Result<()>
             Ok(())
         })
         .await
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn drain_onto_a_full_disk_triggers_the_alert_and_status_names_the_host() -> Result<()> {
+    if !prometheus::is_installed("drain_onto_a_full_disk_triggers_the_alert_and_status_names_the_host") {
+        return Ok(());
+    }
+    monitor(Cluster::start(3, 1).await?, async |monitored, _| {
+        let cluster = &mut monitored.cluster;
+        let full = cluster.add_host(&["--disk-reserve-mib", "1000000000"]).await?;
+        cluster.run_as_operator(&["node", "drain", "--no-wait", cluster.host_address(0)]).await?;
+        let record = cluster.fetch_host_status_record(full).await?;
+        let is_named = record["disk_problem"].as_str().is_some_and(|problem| problem.starts_with("the disk is full"));
+        ensure!(is_named && record["replicas"] == 0, "{record}");
+        monitored.wait_until_firing("ConclaveReplicaDoesNotFit").await
     })
     .await
 }

@@ -9,6 +9,7 @@ mod events;
 mod load;
 mod status;
 mod verdict;
+mod zones;
 
 mod backups;
 mod hosts;

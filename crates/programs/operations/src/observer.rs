@@ -104,7 +104,8 @@ impl View {
         }
         let mut status = self.tracker.describe(table, &survey);
         status.gateways = survey.gateways(own);
-        status.verdict = Some(verdict::judge(&status, self.tracker.minutes_of_moves(&status, survey.time_ms)));
+        let minutes = self.tracker.minutes_of_moves(&status, survey.time_ms);
+        status.verdict = Some(verdict::judge(&status, &crate::status::shortages(table, &survey), minutes));
         status.events = events::extend(&self.status, &status);
         self.load.record(survey, &mut status);
         self.status = status;

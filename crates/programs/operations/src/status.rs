@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use conclave_cluster::balance::{self, Health};
+use conclave_cluster::balance::{self, Health, Shortage};
 use conclave_cluster::{ClusterTable, Node, NodeState, Replica};
 use conclave_proto::v1::cluster_host::{self, Stop};
 use conclave_proto::v1::cluster_replica::Role;
@@ -143,6 +143,7 @@ impl Tracker {
             Some(_) => cluster_host::State::Serving,
         };
         let (stop, stop_reason) = duties.judge_stop(state);
+        let large = report.and_then(|report| report.large_projects.as_ref());
         ClusterHost {
             name: format!("hosts/{}", node.node),
             display_name: display_name(table, &node.address).to_owned(),
@@ -156,6 +157,7 @@ impl Tracker {
             replicas: duties.replicas,
             leads: duties.leads,
             disk: load.and_then(|load| load.disk),
+            refused_projects: large.into_iter().flat_map(|large| large.stored_bytes.keys().cloned()).collect(),
             stop: stop.into(),
             stop_reason,
         }
@@ -178,6 +180,12 @@ impl Duties {
         };
         (stop, reason.to_owned())
     }
+}
+
+/// Returns the display name of each host whose disk is short of space.
+pub fn shortages<'a>(table: &'a ClusterTable, survey: &Survey) -> Vec<(&'a str, Shortage)> {
+    let found = balance::shortages(&Health::new(table, &survey.reports)).into_iter();
+    found.filter_map(|(node, shortage)| Some((display_name(table, &table.node(node)?.address), shortage))).collect()
 }
 
 /// Also adds the group to the duties of its hosts.

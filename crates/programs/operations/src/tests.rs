@@ -99,6 +99,52 @@ fn lagging_replica_makes_the_other_hosts_unsafe_to_stop() {
 }
 
 #[test]
+fn hung_disks_count_as_missing_replicas_and_the_verdict_names_their_hosts() {
+    for (hung, severity, stops) in
+        [(3..=3, Severity::Warning, [Unsafe, Unsafe, Safe]), (1..=3, Severity::Critical, [Unsafe; 3])]
+    {
+        let (view, mut survey) = (&mut View::default(), survey(1, 3));
+        for host in hung {
+            let report = survey.reports.get_mut(&id(host)).unwrap();
+            report.disk_hangs = true;
+            report.not_ready_reason = Some("the disk hangs".into());
+        }
+        check(view, survey, severity, stops);
+        let cause = &view.status.verdict.as_ref().unwrap().cause;
+        assert!(cause.contains("host-3 is not ready: the disk hangs."), "{cause}");
+    }
+}
+
+#[test]
+fn verdict_names_the_zone_that_has_a_majority() {
+    let risk = "All rooms are served, but the cluster would not survive the loss of zone a.";
+    for (zones, severity) in
+        [(["a", "b", "a"], Severity::Notice), (["a", "b", "c"], Severity::Ok), (["a"; 3], Severity::Ok)]
+    {
+        let (mut view, mut table) = (View::default(), table());
+        table.nodes.values_mut().zip(zones).for_each(|(node, zone)| node.zone = zone.into());
+        view.update(&table, survey(1, 3), Default::default());
+        let verdict = view.status.verdict.unwrap();
+        assert_eq!((verdict.severity(), verdict.summary == risk), (severity, severity == Severity::Notice));
+    }
+}
+
+#[test]
+fn verdict_names_a_filling_disk_and_a_move_that_has_turned_back() {
+    let (view, mut survey) = (&mut View::default(), survey(1, 3));
+    let disk = HostDisk { total_bytes: 400 << 20, free_bytes: 70 << 20, reserve_bytes: 64 << 20 };
+    survey.reports.get_mut(&id(2)).unwrap().disk = Some(disk);
+    survey.reports.get_mut(&id(3)).unwrap().disk = Some(HostDisk { free_bytes: 300 << 20, ..disk });
+    survey.reports.get_mut(&id(1)).unwrap().turned_back_bytes = [("host-3.test:7100".into(), 5 << 20)].into();
+    check(view, survey, Severity::Warning, [Safe; 3]);
+    let verdict = view.status.verdict.as_ref().unwrap();
+    let cause = "The disk of host-2 is filling (70 MiB free, reserve 64 MiB). \
+                 The disk of host-3 lacked 5 MiB for a move, which turned back.";
+    assert_eq!(verdict.cause, cause);
+    assert!(verdict.advice.starts_with("enlarge the disk"), "{verdict:?}");
+}
+
+#[test]
 fn election_becomes_an_outage_after_ten_seconds() {
     let view = &mut View::default();
     for (second, severity, stop) in [(1, Severity::Warning, Wait), (11, Severity::Critical, Unsafe)] {

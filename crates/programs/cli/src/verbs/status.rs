@@ -1,6 +1,7 @@
 //! Implements `conclave status`, which lists the hosts with their stores, the shards or groups with their leaders, or
 //! the moves of replicas. The output also shows which replicas have stopped, and why.
 
+mod disks;
 mod groups;
 mod moves;
 mod reports;
@@ -9,7 +10,7 @@ mod state;
 mod webhooks;
 
 use anyhow::Result;
-use conclave_cluster::balance::{Health, regrouping_advice};
+use conclave_cluster::balance::{self, Health, regrouping_advice, shortages};
 use conclave_cluster::{ClusterTable, Node};
 use conclave_proto::internal::v1::ShardStatus;
 use conclave_types::{ReplicaId, ShardId};
@@ -25,7 +26,7 @@ const HOST_COLUMNS: [&str; 7] = ["host", "store", "replicas", "leading", "metada
 /// Fields of a host that appear only in the JSON output. They cannot be appended to the table, because `state` must
 /// stay its last column: scripts read that free text up to the end of the line. `conclave node list` shows the first
 /// three in a table, and the others get a notice.
-const HOST_JSON_KEYS: [&str; 5] = ["zone", "membership", "node", "slow_peers_ms", "effects_held"];
+const HOST_JSON_KEYS: [&str; 6] = ["zone", "membership", "node", "slow_peers_ms", "effects_held", "disk_problem"];
 const SHARD_COLUMNS: [&str; 10] =
     ["shard", "epoch", "leader", "voters", "learners", "stopped", "caught_up", "behind", "moving", "group"];
 /// Maximum lag, in log entries, at which a replica counts as caught up, provided that the lag does not last. Even
@@ -55,10 +56,13 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
     print::text(&rendered_hosts(&table, &reports.last, arguments.output)?)?;
     if matches!(arguments.output, Output::Table) {
         reports.last.iter().filter_map(slow_peers::notice).for_each(|notice| eprintln!("{notice}"));
-        let answers = nodes.iter().zip(&reports.last);
-        let answers =
-            answers.filter_map(|(node, report)| Some((node.node, report.status.as_ref().ok()?.clone()))).collect();
-        if let Some(advice) = regrouping_advice(&Health::new(&table, &answers)) {
+        let answers = answers(&table, &reports.last);
+        if let Some(outage) = conclave_cluster::repair::outage(&table, &answers) {
+            eprintln!("notice: {outage}");
+        }
+        let health = Health::new(&table, &answers);
+        disks::print_notices(&table, &shortages(&health));
+        if let Some(advice) = regrouping_advice(&health) {
             eprintln!("notice: {advice}");
         }
         for (kid, project) in table.token_keys.values().map(|key| (&key.kid, &key.project)) {
@@ -73,6 +77,12 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// `asked` must have one report for each node of `table.nodes_not_removed()`, in the same order.
+fn answers(table: &ClusterTable, asked: &[HostReport]) -> balance::Reports {
+    let all = table.nodes_not_removed().zip(asked);
+    all.filter_map(|(node, report)| Some((node.node, report.status.as_ref().ok()?.clone()))).collect()
 }
 
 /// True if no replica is behind merely because it lacks entries that another one had applied in the first reports.
@@ -98,6 +108,7 @@ fn rendered_hosts(table: &ClusterTable, asked: &[HostReport], output: Output) ->
         Output::Table => HOST_COLUMNS.to_vec(),
         Output::Json => [HOST_COLUMNS.as_slice(), &HOST_JSON_KEYS].concat(),
     };
+    let shortages = shortages(&Health::new(table, &answers(table, asked)));
     let record = |(node, report): (&Node, &HostReport)| {
         let more = [
             json!(zone(node)),
@@ -105,6 +116,7 @@ fn rendered_hosts(table: &ClusterTable, asked: &[HostReport], output: Output) ->
             json!(node.node.to_string()),
             json!(slow_peers::of(report)),
             json!(are_effects_held(asked)),
+            json!(shortages.get(&node.node).map(|shortage| format!("the disk {shortage}"))),
         ];
         host(report, asked).into_iter().chain(more).take(columns.len()).collect()
     };
@@ -128,8 +140,14 @@ fn host(asked: &HostReport, all: &[HostReport]) -> Vec<Value> {
         json!(leading),
         json!(role_in_metadata_group(status.metadata.as_ref())),
         json!(stopped),
-        json!(state::describe(status, all)),
+        json!(state::describe(status, all) + &refused_projects(status.large_projects.as_ref())),
     ]
+}
+
+/// Returns the end of the state of a host whose filling disk refuses projects.
+fn refused_projects(large: Option<&conclave_proto::internal::v1::LargeProjects>) -> String {
+    let names = large.map(|large| Vec::from_iter(large.stored_bytes.keys().cloned()).join(", "));
+    names.map(|names| format!("; its disk is filling, and refuses new data of projects: {names}")).unwrap_or_default()
 }
 
 /// Returns a host's role in the metadata group.

@@ -33,6 +33,7 @@ impl Source for Admin {
         // cluster has no hosts and that its counters were reset.
         if let Some(table) = table {
             cluster::add_cluster_metrics(figures, table.nodes_not_removed(), &table.moves);
+            figures.set(&HOSTS_LACKING_SPACE, self.cluster.space_findings().hosts_lacking_space as u64);
             figures.set(&GROUPS, table.grouping.placements.len() as u64);
             let groups = status.groups.iter().flat_map(|group| &group.replica);
             figures.set(&GROUPS_LED, groups.filter(|replica| replica.leading).count() as u64);
@@ -46,6 +47,7 @@ impl Source for Admin {
         }
         figures.set(&STORE_PRESSURE, (self.engine.pressure() * 100.0).round() as u64);
         figures.set(&STORE_CACHE, self.engine.cache_bytes());
+        figures.set_milliseconds(&WRITE_AGE, self.disk_health.write_age().as_millis() as i64);
         if let Some(space) = self.engine.disk_space() {
             figures.set(&DISK_FREE, space.free_bytes);
             figures.set(&DISK_RESERVE, space.reserve_bytes);
@@ -182,6 +184,7 @@ mod tests {
         for metric in [&STORE_PRESSURE, &STORE_CACHE, &DISK_FREE, &DISK_RESERVE] {
             figures.set(metric, 0);
         }
+        figures.set_milliseconds(&WRITE_AGE, 0);
         figures.set_with_label(&FILES_EMBEDDED, LabelValue::Number(9), 0);
         HostInstruments::default().read(&mut figures);
         process::read(&mut figures);

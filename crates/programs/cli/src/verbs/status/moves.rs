@@ -1,7 +1,7 @@
 //! Implements `conclave status --moves`, which lists the replicas that are moving between hosts or waiting to move.
 
 use anyhow::Result;
-use conclave_cluster::balance::{self, Progress};
+use conclave_cluster::balance::{self, Health, Progress};
 use conclave_cluster::{ClusterTable, MetaClient};
 use conclave_types::{GroupId, NodeUuid};
 use serde_json::{Value, json};
@@ -13,11 +13,13 @@ use crate::verbs::print;
 const COLUMNS: [&str; 6] = ["group", "from", "to", "step", "entries_behind", "carried_by"];
 
 pub async fn print_moves(hosts: &MetaClient, table: &ClusterTable, output: Output) -> Result<()> {
-    let progress = balance::progress(table, &balance::ask_hosts(hosts, table).await);
+    let reports = balance::ask_hosts(hosts, table).await;
+    let progress = balance::progress(table, &reports);
     print::records(output, &COLUMNS, &rows(table, &progress))?;
     if let Some(reason) = &progress.paused {
         eprintln!("notice: moves are paused: {reason}");
     }
+    super::disks::print_notices(table, &balance::shortages(&Health::new(table, &reports)));
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use conclave_cluster::balance::Shortage;
 use conclave_proto::internal::v1::GetHostStatusResponse;
 
 use super::reports::{HostReport, Reports};
@@ -12,7 +13,7 @@ const NAMED_SHARDS: usize = 5;
 /// Returns `serving`, or the reason why the host does not serve all its shards.
 pub(super) fn describe(status: &GetHostStatusResponse, all: &[HostReport]) -> String {
     let problem = stopped(status).or_else(|| status.not_ready_reason.clone()).or_else(|| leaderless(status, all));
-    problem.unwrap_or_else(|| "serving".to_owned())
+    problem.or_else(|| full_disk(status)).unwrap_or_else(|| "serving".to_owned())
 }
 
 /// True if no host has a problem that may end by itself.
@@ -20,6 +21,11 @@ pub(super) fn is_settled(reports: &Reports) -> bool {
     answers(&reports.last).all(|status| {
         stopped(status).is_some() || (status.not_ready_reason.is_none() && leaderless(status, &reports.last).is_none())
     })
+}
+
+fn full_disk(status: &GetHostStatusResponse) -> Option<String> {
+    let disk = status.disk.filter(|disk| disk.free_bytes < disk.reserve_bytes)?;
+    Some(format!("the disk {}", Shortage::Full { free_bytes: disk.free_bytes, reserve_bytes: disk.reserve_bytes }))
 }
 
 fn stopped(status: &GetHostStatusResponse) -> Option<String> {
@@ -53,6 +59,7 @@ fn answers(all: &[HostReport]) -> impl Iterator<Item = &GetHostStatusResponse> {
 #[cfg(test)]
 mod tests {
     use conclave_proto::internal::v1::ShardStatus;
+    use conclave_proto::v1::HostDisk;
 
     use super::*;
 
@@ -64,6 +71,13 @@ mod tests {
             ShardStatus { shard, replica_id: id(number), leading: shard < led, voters, ..Default::default() }
         };
         GetHostStatusResponse { shards: (0..7).map(replica).collect(), ..Default::default() }
+    }
+
+    #[test]
+    fn host_below_its_reserve_is_not_called_serving() {
+        let disk = HostDisk { total_bytes: 400 << 20, free_bytes: 48 << 20, reserve_bytes: 96 << 20 };
+        let status = GetHostStatusResponse { disk: Some(disk), ..Default::default() };
+        assert_eq!(describe(&status, &[]), "the disk is full (48 MiB free, reserve 96 MiB)");
     }
 
     #[test]
