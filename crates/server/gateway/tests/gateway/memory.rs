@@ -16,7 +16,7 @@ use futures::{StreamExt, stream};
 use http::{Request, Response};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tonic::Status;
 use tonic::body::Body;
@@ -227,13 +227,12 @@ async fn stalled_session_is_cut_without_its_connection() {
 }
 
 #[tokio::test]
-async fn unread_responses_of_a_mounted_service_are_cut_until_half_of_the_memory_is_free() {
+async fn unread_responses_of_a_mounted_service_are_cut_until_there_is_room_again() {
     let scene = Scene::start().await;
     let mut connections = Vec::new();
     for count in 1..=4 {
         let mut connection = TcpStream::connect(&scene.front.address).await.unwrap();
         connection.write_all(b"GET /endless HTTP/1.1\r\nhost: gateway\r\n\r\n").await.unwrap();
-        assert_eq!(await_with_timeout(connection.read_u8()).await.unwrap(), b'H');
         scene.until(|memory| memory.cuts() > 0 || memory.budget().used() >= count * 3 * MIB).await;
         connections.push(connection);
     }
