@@ -18,7 +18,10 @@ pub mod open_files;
 pub mod roles;
 pub mod verbs;
 
+mod disk_watchdog;
 mod listen;
+mod log_output;
 mod log_thread;
+mod memory;
 mod origin;
 mod system_clock;
