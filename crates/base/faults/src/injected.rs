@@ -57,7 +57,8 @@ static SLOW: LazyLock<Option<Slow>> = LazyLock::new(|| {
 
 static PLANTED: LazyLock<Option<Bug>> = LazyLock::new(|| {
     let name = std::env::var(PLANTED_BUG).unwrap_or_default();
-    let bug = Bug::OF_REPLICATION.into_iter().chain(Bug::OF_REASSIGNMENT).find(|bug| bug.name() == name);
+    let mut bugs = Bug::OF_REPLICATION.into_iter().chain(Bug::OF_REASSIGNMENT).chain(Bug::OF_REPAIR);
+    let bug = bugs.find(|bug| bug.name() == name);
     if bug.is_none() && !name.is_empty() {
         refuse(PLANTED_BUG, &name);
     }

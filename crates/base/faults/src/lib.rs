@@ -83,8 +83,16 @@ pub enum Bug {
     DeleteAbsentShards,
     /// A leader serves a read of a shard that its group has released.
     ReadWithoutOwnership,
+    /// A reassignment leaves the first log entries of its groups, so a later member replays it without the data.
+    SkipFirstPurge,
     /// Erasing a single group also erases the shard that it has passed on.
     EraseByOldPrefix,
+    /// A repaired group's replica still answers the members from before the repair.
+    SurvivorNotFenced,
+    /// A repair leaves the counters of its shards as they are.
+    RepairWithoutJump,
+    /// The metadata group continues from its table without comparing it with the hosts' replicas.
+    TrustStaleTable,
 }
 
 impl Point {
@@ -131,7 +139,7 @@ impl Bug {
         Bug::DropLastEntry,
         Bug::SkipSnapshotChecksum,
     ];
-    pub const OF_REASSIGNMENT: [Bug; 10] = [
+    pub const OF_REASSIGNMENT: [Bug; 11] = [
         Bug::ConfirmByMajority,
         Bug::ConfirmWithoutSync,
         Bug::ReactivateOnTimeout,
@@ -141,8 +149,10 @@ impl Bug {
         Bug::OverwriteNewerShard,
         Bug::DeleteAbsentShards,
         Bug::ReadWithoutOwnership,
+        Bug::SkipFirstPurge,
         Bug::EraseByOldPrefix,
     ];
+    pub const OF_REPAIR: [Bug; 3] = [Bug::SurvivorNotFenced, Bug::RepairWithoutJump, Bug::TrustStaleTable];
 
     pub fn name(self) -> &'static str {
         match self {
@@ -162,7 +172,11 @@ impl Bug {
             Bug::OverwriteNewerShard => "overwrite-newer-shard",
             Bug::DeleteAbsentShards => "delete-absent-shards",
             Bug::ReadWithoutOwnership => "read-without-ownership",
+            Bug::SkipFirstPurge => "skip-first-purge",
             Bug::EraseByOldPrefix => "erase-by-old-prefix",
+            Bug::SurvivorNotFenced => "survivor-not-fenced",
+            Bug::RepairWithoutJump => "repair-without-jump",
+            Bug::TrustStaleTable => "trust-stale-table",
         }
     }
 }

@@ -69,7 +69,7 @@ pub use memory::{ForgetArgs, IngestArgs, MemoryArgs, MemoryCommand};
 pub use mesh::MeshFlags;
 pub use messaging::{MessageArgs, MessagingCommand};
 pub use moment::moment as parse_timestamp;
-pub use node::{NodeCommand, NodesArgs};
+pub use node::{LossFlags, NodeCommand, NodesArgs};
 pub use operator::{LeaderArgs, OperatorFlags, StatusArgs};
 pub use parc::{ImportArgs, ParcCommand};
 pub use participants::{AttachArgs, ParticipantsCommand};

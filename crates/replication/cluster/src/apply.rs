@@ -5,6 +5,7 @@ pub(crate) mod groups;
 pub(crate) mod moves;
 mod new_store;
 mod node_state;
+pub(crate) mod repair;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -94,6 +95,8 @@ pub fn apply(table: Option<&ClusterTable>, command: &MetaCommand) -> Result<Appl
             register_node(&mut next, *node, address, zone, *store)?;
         }
         MetaCommand::ActivateGroup { group } => groups::activate(&mut next, *group)?,
+        MetaCommand::GiveUpNodes(command) => repair::give_up(&mut next, command)?,
+        MetaCommand::FinishRepair { group, replica } => repair::finish(&mut next, *group, *replica),
         MetaCommand::ChangeGroups(change) => groups::change(&mut next, change)?,
         MetaCommand::SetRegrouping { regroups } => groups::supported(&mut next)?.regroups = *regroups,
         MetaCommand::IsolateShard { shard, isolation } => groups::isolate(&mut next, *shard, *isolation)?,
@@ -269,6 +272,7 @@ pub(crate) mod tests {
                 lost: BTreeSet::from([NodeUuid([1; 16])]),
                 end: Vec::new(),
                 reverse: Vec::new(),
+                renew: Vec::new(),
                 begin: vec![crate::command::PendingReplicaMove {
                     group: ShardId(3).single_group(),
                     from: Some(NodeUuid([1; 16])),

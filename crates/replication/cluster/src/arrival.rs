@@ -120,8 +120,8 @@ pub async fn wait_until_node_is_replaceable(
             warn_at += WARN_INTERVAL;
             tracing::warn!(
                 "this host's data folder is empty, and it waits to take the place of node {node}: {group} has no majority \
-                 without that node; start the other hosts, or bring this host's old data folder back; if most disks \
-                 are gone for good, use `conclave recover`"
+                 without that node; start the other hosts, or bring this host's old data folder back; if the data \
+                 is gone for good, give up all lost hosts with `conclave node remove`"
             );
         }
         pause.wait().await;

@@ -76,6 +76,7 @@ pub(crate) struct ProbedHostInfo {
     pub knows_caller: bool,
     pub understands: FeatureLevel,
     pub starts: StartRecord,
+    pub table_revision: TableRevision,
 }
 
 #[derive(Clone)]
@@ -249,6 +250,7 @@ impl MetaClient {
             cluster,
             knows_caller: answer.knows_caller,
             understands,
+            table_revision: TableRevision(answer.table_revision),
             starts: StartRecord::from_wire(answer.starts.unwrap_or_default())
                 .map_err(|error| unreachable(error.to_string()))?,
         })

@@ -3,17 +3,19 @@
 //! Each command is idempotent. A caller that does not know whether its command committed can safely propose the command
 //! again.
 
+mod repair;
 mod wire;
 
 use std::collections::BTreeSet;
 
 use conclave_placement::regroup::PlannedReassignment;
 use conclave_raft::Decision;
-use conclave_types::{ClusterUuid, FeatureLevel, GroupId, NodeUuid, ProjectId, ShardId, Timestamp};
+use conclave_types::{ClusterUuid, FeatureLevel, GroupId, NodeUuid, ProjectId, ReplicaId, ShardId, Timestamp};
 
 use crate::access::ChangeAccess;
 use crate::table::{ClusterTable, Isolation, Node, NodeState, Replica, Secret, TableRevision, TokenKey};
 use crate::token_history::TokenChange;
+pub use repair::GiveUpNodes;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MetaCommand {
@@ -65,6 +67,12 @@ pub enum MetaCommand {
         shard: ShardId,
         isolation: Option<Isolation>,
     },
+    GiveUpNodes(Box<GiveUpNodes>),
+    /// Records that `replica`, from which a repaired group continues, has led it.
+    FinishRepair {
+        group: GroupId,
+        replica: ReplicaId,
+    },
     ChangeToken(Box<TokenChange>),
     /// Revokes the credentials that derive from the cluster tokens before generation `first_valid`.
     RevokeGenerations {
@@ -88,6 +96,8 @@ pub struct ChangePlacement {
     /// instead.
     pub reverse: Vec<GroupId>,
     pub begin: Vec<PendingReplicaMove>,
+    /// Replicas to replace by empty ones on the same hosts.
+    pub renew: Vec<ReplicaId>,
 }
 
 impl ChangePlacement {
@@ -101,6 +111,7 @@ impl ChangePlacement {
             end: Vec::new(),
             reverse: Vec::new(),
             begin: Vec::new(),
+            renew: Vec::new(),
         }
     }
 }

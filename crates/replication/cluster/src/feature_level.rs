@@ -123,6 +123,7 @@ mod tests {
             hosts_hash: None,
             cluster: None,
             knows_caller: true,
+            table_revision: Default::default(),
             understands: FeatureLevel(understands),
             starts: crate::starts::StartRecord::started(None, 1, 1, "host-1:7000".into()),
         })

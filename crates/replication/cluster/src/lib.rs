@@ -30,6 +30,7 @@ mod neighbours;
 mod peer_check;
 pub mod proof;
 pub mod recovery;
+pub mod repair;
 pub mod retired;
 pub mod service;
 pub mod starts;

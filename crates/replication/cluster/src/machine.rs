@@ -97,7 +97,7 @@ impl StateMachine for MetadataStateMachine {
 
 /// Makes `table` the host's current cluster table, unless the host has already received this or a later revision from
 /// another host.
-fn publish(published: &TableSender, table: Option<Arc<ClusterTable>>) {
+pub(crate) fn publish(published: &TableSender, table: Option<Arc<ClusterTable>>) {
     published.send_if_modified(|current| {
         let is_new = revision_of(current) < revision_of(&table);
         if is_new {

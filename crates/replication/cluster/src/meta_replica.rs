@@ -6,12 +6,14 @@
 //! one. The host persists the new replica id before opening the replica, so that it reopens the same replica after a
 //! crash.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_raft::{Group, Leadership, RaftNode};
+use conclave_raft::{Group, Leadership, RaftNode, StoppedReplica};
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::balance::Controller;
 use crate::client::MetaClient;
@@ -19,9 +21,9 @@ use crate::cluster::StartError;
 use crate::identity::DataFolder;
 use crate::identity::store::FIRST_STORE;
 use crate::machine::MetadataStateMachine;
-use crate::membership::{Reconciled, Step, next_membership_step, reconcile};
+use crate::membership::{Reconciled, Step, listed, next_membership_step, reconcile};
 use crate::service::MetaEndpoint;
-use crate::table::ClusterTable;
+use crate::table::{ClusterTable, TableRevision};
 use crate::{TableSender, TableWatch, feature_level, retired};
 
 /// Storage key of this store's replica id in the metadata Raft group. The cluster table assigns that id.
@@ -64,6 +66,15 @@ pub(crate) async fn open(
     Ok(raft.open(GroupId::META, replica, Box::new(machine)).await?)
 }
 
+/// A table whose only metadata replica this host is to run.
+pub(crate) struct RepairedTable {
+    pub table: ClusterTable,
+    /// Revision of the table from which it was derived.
+    pub former: TableRevision,
+    /// Dropped if the host has a newer table than the former one by now.
+    pub installed: oneshot::Sender<()>,
+}
+
 /// Runs this host's replica of the metadata Raft group, whenever the cluster table assigns one to the host.
 pub(crate) struct Keeper {
     pub endpoint: Arc<MetaEndpoint>,
@@ -79,27 +90,58 @@ pub(crate) struct Keeper {
 impl Keeper {
     /// Runs this host's metadata replica until the host stops. A stop takes effect only while this task is waiting,
     /// never while it opens or erases a replica.
-    pub async fn run(self) -> Result<(), StartError> {
-        let cancelled = &self.endpoint.cancelled;
+    pub async fn run(self, mut repairs: mpsc::Receiver<RepairedTable>) -> Result<(), StartError> {
         loop {
-            let group = match self.endpoint.group() {
-                Some(group) => group,
-                None => match cancelled.run_until_cancelled(self.wait_for_assigned_replica()).await {
-                    Some(replica) => self.adopt(replica?).await?,
-                    None => return Ok(()),
-                },
-            };
-            let replica = group.replica();
+            let group = self.endpoint.group();
             tokio::select! {
                 biased;
-                () = cancelled.cancelled() => return Ok(()),
-                () = self.wait_for_table(|table| self.must_erase_metadata_replica(table, replica).then_some(())) => {}
-                () = self.run_metadata_leader_tasks(&group) => {}
+                () = self.endpoint.cancelled.cancelled() => return Ok(()),
+                Some(repaired) = repairs.recv() => Box::pin(self.continue_from(repaired)).await?,
+                replica = self.wait_for_assigned_replica(), if group.is_none() => self.adopt(replica?).await?,
+                Some(replica) = self.run_until_replica_has_left(group.as_ref()) => {
+                    self.stop_replica().await;
+                    retired::erase(&self.raft, GroupId::META, replica).await?;
+                }
             }
-            self.endpoint.group.write().take();
-            group.shutdown().await;
-            retired::erase(&self.raft, GroupId::META, replica).await?;
         }
+    }
+
+    async fn run_until_replica_has_left(&self, group: Option<&Group>) -> Option<ReplicaId> {
+        let (group, replica) = (group?, group?.replica());
+        tokio::select! {
+            biased;
+            () = self.wait_for_table(|table| self.must_erase_metadata_replica(table, replica).then_some(())) => {}
+            () = self.run_metadata_leader_tasks(group) => {}
+        }
+        Some(replica)
+    }
+
+    async fn stop_replica(&self) {
+        let group = self.endpoint.group.write().take();
+        if let Some(group) = group {
+            group.shutdown().await;
+        }
+    }
+
+    /// Replaces this host's replica, if it has one, in one atomic write. No other host sees the table before that write
+    /// is durable.
+    async fn continue_from(&self, RepairedTable { table, former, installed }: RepairedTable) -> Result<(), StartError> {
+        let is_overtaken = self.table.borrow().as_ref().is_some_and(|own| own.revision > former);
+        let heir = listed(&table, GroupId::META).pop_first().filter(|_| !is_overtaken);
+        let Some((replica, address)) = heir else { return Ok(()) };
+        self.stop_replica().await;
+        // The stopped replica may have left writes in the log writer's queue.
+        self.raft.write_durably(WriteBatch::new()).await?;
+        let stopped = StoppedReplica::read(&*self.engine, GroupId::META)?;
+        let mut writes = stopped.into_only_member(replica, address, &BTreeSet::new())?;
+        writes.append(recording(replica));
+        table.store(ClusterTable::load(&*self.engine)?.as_ref(), &mut writes);
+        self.engine.write(writes)?;
+        self.adopt(replica).await?;
+        tracing::warn!("the metadata group continues from this host; repeat recent revocations, which may be lost");
+        // The operator may have stopped waiting.
+        let _ = installed.send(());
+        Ok(())
     }
 
     /// True if `replica` was moved out of the metadata group, so that this host must erase it. Always false if the
@@ -123,12 +165,12 @@ impl Keeper {
         std::future::pending().await
     }
 
-    async fn adopt(&self, replica: ReplicaId) -> Result<Group, StartError> {
+    async fn adopt(&self, replica: ReplicaId) -> Result<(), StartError> {
         self.raft.write_durably(recording(replica)).await?;
         let group = open(replica, &self.raft, self.engine.clone(), self.table.clone()).await?;
         tracing::info!(replica = replica.0, store = self.store, "a new replica of the metadata group is rebuilt here");
-        *self.endpoint.group.write() = Some(group.clone());
-        Ok(group)
+        *self.endpoint.group.write() = Some(group);
+        Ok(())
     }
 
     async fn wait_for_assigned_replica(&self) -> Result<ReplicaId, EngineError> {

@@ -32,7 +32,7 @@ use crate::cluster::StartError;
 use crate::identity::{DataFolder, FolderError};
 use crate::starts::StartRecord;
 use crate::table::ClusterTable;
-use crate::{TableWatch, machine};
+use crate::{TableSender, arrival, machine};
 use known::Known;
 
 /// Time after which an address counts as silent. Connecting and answering each have a shorter limit of their own.
@@ -72,7 +72,7 @@ pub(crate) struct PeerCheck {
     /// The cluster that the data folder belonged to at the start.
     cluster: Option<ClusterUuid>,
     client: MetaClient,
-    table: TableWatch,
+    table: TableSender,
     known: Mutex<Known>,
     /// Notified when the record of starts must be saved, or this host must stop.
     changed: Notify,
@@ -88,7 +88,7 @@ impl PeerCheck {
         advertise: &str,
         folder: &DataFolder,
         client: MetaClient,
-        table: TableWatch,
+        table: TableSender,
         raft: &RaftNode,
         engine: &dyn Engine,
     ) -> Result<Arc<PeerCheck>, StartError> {
@@ -213,7 +213,19 @@ impl PeerCheck {
             Ok(Err(_)) | Err(_) => return Err(VisitError::Silent),
         };
         let ours = self.cluster.or_else(|| Some(self.table()?.cluster));
-        ours.zip(answer.cluster).is_none_or(|(ours, theirs)| ours == theirs).then_some(answer).ok_or(VisitError::Silent)
+        if ours.zip(answer.cluster).is_some_and(|(ours, theirs)| ours != theirs) {
+            return Err(VisitError::Silent);
+        }
+        Box::pin(self.follow_repair(&answer)).await;
+        Ok(answer)
+    }
+
+    /// Takes the table of a peer that knows of a repair of the metadata group. This host may still stream its table
+    /// from former members, which never send that one.
+    async fn follow_repair(&self, peer: &ProbedHostInfo) {
+        let Some(own) = self.table().filter(|own| peer.table_revision.is_repaired_since(own.revision)) else { return };
+        let repaired = arrival::find_cluster(&self.client, std::slice::from_ref(&peer.address)).await;
+        machine::publish(&self.table, repaired.filter(|repaired| repaired.cluster == own.cluster).map(Arc::new));
     }
 
     fn table(&self) -> Option<Arc<ClusterTable>> {

@@ -27,6 +27,13 @@ pub async fn erase(raft: &RaftNode, group: GroupId, replica: ReplicaId) -> Resul
     Ok(())
 }
 
+/// Returns the write after which no replica of the group before `heir` runs again. It erases nothing.
+pub fn fencing(group: GroupId, heir: ReplicaId) -> WriteBatch {
+    let mut batch = WriteBatch::new();
+    batch.put(Family::Node, key(RETIRED, group), (heir.0 - 1).to_be_bytes());
+    batch
+}
+
 /// Finishes erasing the replicas and shards whose erasure a crash interrupted. Must run before any group is opened.
 pub(crate) async fn finish_interrupted_replica_erasures(
     engine: &dyn Engine,

@@ -37,6 +37,12 @@ impl TableRevision {
     pub fn next(self) -> TableRevision {
         TableRevision(self.0 + 1)
     }
+
+    /// True if the metadata group was repaired between `earlier` and this revision. A repair skips more revisions than
+    /// a table ever lags by.
+    pub fn is_repaired_since(self, earlier: TableRevision) -> bool {
+        self.0.saturating_sub(earlier.0) >= 1 << 24
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

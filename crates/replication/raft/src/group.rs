@@ -8,6 +8,7 @@ mod handover;
 mod keeper;
 mod leader_contact;
 mod reassign;
+mod resignation;
 mod role_changes;
 mod shared_barrier;
 mod status;
@@ -38,6 +39,7 @@ pub use errors::{
     InitializeGroupError, LeadershipTransferError, LocalWriteError, MembershipError, ProposeError, ReadBarrierError,
 };
 pub(crate) use failover::Failover;
+pub(crate) use handover::DecliningFollowers;
 pub(crate) use keeper::Keeper;
 pub(crate) use leader_contact::LastLeaderContact;
 pub use reassign::ReassignError;
@@ -276,6 +278,17 @@ impl Group {
         newest.membership().get_joint_config().len() == 1 && *newest.log_id() <= metrics.local_committed
     }
 
+    /// Returns the old and the new voters during a joint membership change, and otherwise nothing.
+    pub fn joint_voters(&self) -> Vec<BTreeSet<u64>> {
+        let sets = self.0.metrics().membership_config.membership().get_joint_config().to_vec();
+        if sets.len() > 1 { sets } else { Vec::new() }
+    }
+
+    /// Returns the leader that appended this replica's last log entry.
+    pub fn leader_of_last_entry(&self) -> Option<LeaderTerm> {
+        self.0.log.bounds().1.map(|last| last.leader_id.into())
+    }
+
     /// Returns the last commit index that a leader has reported to this replica, or `None` if no leader has reported
     /// one since startup.
     pub fn last_commit_index_from_leader(&self) -> Option<u64> {
@@ -306,6 +319,7 @@ impl Group {
             matched: matched
                 .map(|(replica, position)| (ReplicaId(*replica), position.map(|position| position.index)))
                 .map(|(replica, index)| (replica, index.filter(|_| !self.0.acknowledged.has_lost_entries(replica))))
+                .map(|(replica, index)| (replica, index.filter(|_| !self.0.is_learner_without_space(replica))))
                 .collect(),
             fatal: metrics.running_state.err().map(|fatal| fatal.to_string()),
         }

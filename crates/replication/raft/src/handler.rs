@@ -43,7 +43,11 @@ impl PeerHandler for Handler {
             if call.kind == kind::PULSE {
                 return Ok(encode(pulse::answer(&shared, decode(call.body)?)));
             }
-            let replica = shared.replica(call.group).filter(|replica| replica.id == call.to);
+            if call.kind == kind::DISK_PROBE {
+                return crate::disk_health::probe::answer(&shared).await.map(encode);
+            }
+            let is_unfenced = conclave_faults::planted(conclave_faults::Bug::SurvivorNotFenced);
+            let replica = shared.replica(call.group).filter(|replica| replica.id == call.to || is_unfenced);
             let Some(replica) = replica else {
                 return Err(PeerError::Refused(format!("replica {} is not here", call.to.0)));
             };
@@ -111,7 +115,8 @@ impl Replica {
             self.log.update_fully_replicated_index(held_by_all);
         }
         let disk = disk_claims::own_report(&*self.node.engine);
-        Ok(encode(proto::RaftAppendResponse { disk, ..append_answer::to_wire(range, response) }))
+        let declines_leadership = self.node.declines_leadership();
+        Ok(encode(proto::RaftAppendResponse { disk, declines_leadership, ..append_answer::to_wire(range, response) }))
     }
 
     /// Reports the store as damaged, so that the host replaces it. [`crate::acknowledged`] gives the reasons.
@@ -154,7 +159,8 @@ impl Replica {
         let request = wire::vote_request_from_wire(decode(body)?)?;
         let (_, last) = self.log.bounds();
         let would_vote = !self.has_leader() && request.last_log_id >= last && request.vote >= vote;
-        let response = VoteResponse::new(vote, last, would_vote && self.is_running());
+        let can_vote = self.is_running() && self.node.disk.condition() != crate::DiskCondition::Hung;
+        let response = VoteResponse::new(vote, last, would_vote && can_vote);
         if response.vote_granted {
             self.failover.note_granted_pre_vote();
         }
@@ -172,10 +178,10 @@ impl Replica {
         use proto::raft_snapshot_response::Outcome;
         let part: proto::RaftSnapshotPart = decode(call.body)?;
         let vote = wire::vote_from_wire(part.vote)?;
-        self.check_space_for_snapshot(part.expected_bytes).await?;
         let transfer = Transfer { group: call.group, to: call.to, from: call.from, number: part.transfer };
         let end = part.end.map(snapshot_trailer_from_wire).transpose()?;
-        let part = ReceivedSnapshotPart { sequence: part.sequence, pairs: part.pairs, checksum: part.checksum, end };
+        let proto::RaftSnapshotPart { sequence, pairs, checksum, expected_bytes, .. } = part;
+        let part = ReceivedSnapshotPart { sequence, pairs, checksum, expected_bytes, end };
         let idle_limit = self.node.options.snapshot_part_timeout;
         if part.sequence == 0 {
             self.wait_for_free_snapshot_slot(transfer, idle_limit).await;
@@ -194,6 +200,22 @@ impl Replica {
             SnapshotPartOutcome::Continue => Ok(snapshot_response(Outcome::Continue(proto::RaftSnapshotContinue {}))),
             SnapshotPartOutcome::Unsuitable(reason) => Err(PeerError::Refused(reason.into())),
             SnapshotPartOutcome::Busy => Err(PeerError::Busy),
+            SnapshotPartOutcome::Crowded => {
+                let pause = MAX_SNAPSHOT_TURN_WAIT.min(idle_limit / 4);
+                Self::refuse_snapshot("other snapshots need the disk's space first", pause).await
+            }
+            SnapshotPartOutcome::NoSpace { lacking_bytes } => {
+                tracing::warn!(
+                    group = call.group.0,
+                    lacking_bytes,
+                    "a snapshot does not fit beside the disk's reserve"
+                );
+                Self::refuse_snapshot("the disk has no space for the snapshot", idle_limit / 4).await
+            }
+            SnapshotPartOutcome::Dropped(error) => {
+                tracing::warn!(group = call.group.0, %error, "dropped a snapshot that could not be staged");
+                Self::refuse_snapshot("the snapshot could not be staged", idle_limit / 4).await
+            }
             SnapshotPartOutcome::Failed(error) => {
                 self.node.queue.fail(error.clone()).await;
                 Err(stopped(error))
@@ -210,16 +232,10 @@ impl Replica {
         }
     }
 
-    /// Refuses a snapshot that would fill the disk, and so stop the host's other replicas too.
-    async fn check_space_for_snapshot(&self, needed_bytes: u64) -> Result<(), PeerError> {
-        let free_bytes = self.node.engine.disk_space().map_or(u64::MAX, |space| space.free_bytes);
-        if needed_bytes <= free_bytes {
-            return Ok(());
-        }
-        tracing::warn!(group = self.group.0, needed_bytes, free_bytes, "a snapshot does not fit: enlarge the disk");
-        // The sender retries at once, so this pause sets the rate of the warning.
-        sleep(self.node.options.snapshot_part_timeout / 4).await;
-        Err(PeerError::Refused("the disk has no space for the snapshot".into()))
+    /// Refuses a snapshot after `pause`, because its sender tries again at once.
+    async fn refuse_snapshot(reason: &str, pause: Duration) -> Result<Bytes, PeerError> {
+        sleep(pause).await;
+        Err(PeerError::Refused(reason.into()))
     }
 
     /// Delays the first part of a new snapshot transfer, for a limited time, while this node is busy receiving other

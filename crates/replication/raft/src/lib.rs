@@ -23,6 +23,7 @@ mod blocking;
 mod catch_up;
 mod commit_notice;
 mod disk_claims;
+mod disk_health;
 mod group_log;
 mod handler;
 mod keys;
@@ -45,7 +46,9 @@ mod timing;
 mod types;
 mod wire;
 
-pub use disk_claims::{DiskClaim, DiskShortage};
+pub use blocking::run as run_blocking;
+pub use disk_claims::{DiskClaim, VoterDisk};
+pub use disk_health::{DiskCondition, DiskHealth};
 pub use group::{
     Group, GroupStatus, InitializeGroupError, LeaderTerm, Leadership, LeadershipTransferError, LocalWriteError,
     MembershipError, ProposeError, Proposed, ReadBarrierError, ReassignError,
@@ -58,7 +61,7 @@ pub use options::RaftOptions;
 pub use ownership::store::{read_owner, read_record};
 pub use ownership::{Decision, GroupRecord, Holding, Owner, Reassignment, Verdict};
 pub use peers::{Lane, PeerAddress, PeerCall, PeerError, PeerHandler, PeerTransport};
-pub use recovery::StoppedReplica;
+pub use recovery::{StoppedReplica, unapplied_commands};
 pub use sections::{Section, SectionReplies, encode_sections};
 pub use state_machine::{Committed, LOCAL_CLASS, Reply, StateMachine, StateMachineError};
 pub use stored_log::read_raw_log_entries;

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_storage::{Engine, EngineError, Family, KeyRange, WriteBatch};
+use conclave_storage::{Engine, EngineError, EngineView, Family, KeyRange, WriteBatch};
 use conclave_types::{Generation, GroupId, ReplicaId, ShardId};
 
 use crate::machines::{Machines, OpenMachine};
-use crate::ownership::store::{put_owner, put_record, read_owner, read_record};
-use crate::ownership::{GroupRecord, Owner};
+use crate::ownership::store::{put_owner, put_record, read_owner, read_record, repair_key};
+use crate::ownership::{Decision, GroupRecord, Verdict};
 use crate::sections::{Section, decode_sections, decode_step, is_step};
 use crate::stored_log::{StoredLog, index_after};
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Membership, StoredMembership, Vote};
@@ -112,6 +112,49 @@ impl<'a> StoppedReplica<'a> {
         address: PeerAddress,
         shards: &BTreeSet<ShardId>,
     ) -> Result<WriteBatch, EngineError> {
+        let active = shards.iter().map(|shard| (*shard, Generation::FIRST)).collect();
+        self.replacing(replica, address, GroupRecord { active, ..GroupRecord::default() })
+    }
+
+    /// Returns the write that must be durable before a store that also has running replicas applies the rest of this
+    /// log. The store then erases no shard until [`Self::into_heir`].
+    pub fn beginning_repair(group: GroupId) -> WriteBatch {
+        let mut writes = WriteBatch::new();
+        writes.put(Family::Node, repair_key(group), [1]);
+        writes
+    }
+
+    /// Like [`Self::into_only_member`], for a group whose cluster goes on. The shards get a new `generation`. The
+    /// record keeps the group's decisions, because the source of a reassignment may still ask for one.
+    pub fn into_heir(
+        self,
+        replica: ReplicaId,
+        address: PeerAddress,
+        shards: &BTreeSet<ShardId>,
+        generation: Generation,
+    ) -> Result<WriteBatch, EngineError> {
+        let group = self.group;
+        let mut record = read_record(self.engine, group)?.unwrap_or_default();
+        record.active = shards.iter().map(|shard| (*shard, generation)).collect();
+        record.release = None;
+        for shard in shards {
+            if let Some(owner) = read_owner(self.engine, *shard)?.filter(|owner| owner.released_to == Some(group))
+                && record.decided.is_none_or(|decided| decided.number <= owner.generation)
+            {
+                record.decided = Some(Decision { number: owner.generation, verdict: Verdict::Adopted });
+            }
+        }
+        let mut writes = self.replacing(replica, address, record)?;
+        writes.delete(Family::Node, repair_key(group));
+        Ok(writes)
+    }
+
+    fn replacing(
+        self,
+        replica: ReplicaId,
+        address: PeerAddress,
+        record: GroupRecord,
+    ) -> Result<WriteBatch, EngineError> {
         let group = self.group;
         let last = self.log.last.max(self.applied);
         let term = last.map(|last| last.leader_id.term).max(self.log.vote.map(|vote| vote.leader_id.term));
@@ -129,12 +172,11 @@ impl<'a> StoppedReplica<'a> {
         put_log_id(&mut writes, Family::Log, &keys::committed(group), log_id);
         put_log_id(&mut writes, Family::State, &keys::applied(group), log_id);
         put_members(&mut writes, group, &StoredMembership::new(Some(log_id), members));
-        let active = shards.iter().map(|shard| (*shard, Generation::FIRST)).collect();
-        match (GroupRecord { active, ..GroupRecord::default() }) {
-            record if record == GroupRecord::first(group) => writes.delete(Family::State, keys::group_record(group)),
-            record => put_record(&mut writes, group, &record),
+        match record == GroupRecord::first(group) {
+            true => writes.delete(Family::State, keys::group_record(group)),
+            false => put_record(&mut writes, group, &record),
         }
-        shards.iter().for_each(|shard| put_owner(&mut writes, *shard, Owner::active(group, Generation::FIRST)));
+        record.listed(group).into_iter().for_each(|(shard, owner)| put_owner(&mut writes, shard, owner));
         Ok(writes)
     }
 
@@ -182,6 +224,19 @@ impl<'a> StoppedReplica<'a> {
     }
 }
 
+/// Like [`StoppedReplica::unapplied`], for a group that may be open. `view` must be a snapshot of the store.
+pub fn unapplied_commands(view: &dyn EngineView, group: GroupId) -> Result<Vec<Committed>, EngineError> {
+    let applied = snapshot::read_snapshot_meta(view, group)?.last_log_id;
+    let rest = KeyRange { from: keys::entry(group, index_after(applied)), ..keys::all_entries_key_range(group) };
+    let mut commands = Vec::new();
+    for pair in view.scan(Family::Log, rest) {
+        let (key, value) = pair?;
+        let entry = keys::decode_entry(&key, value)?;
+        commands.extend(command_of(&entry).filter(|_| Some(entry.log_id) > applied));
+    }
+    Ok(commands)
+}
+
 struct Replayed {
     record: GroupRecord,
     members: StoredMembership,
@@ -204,7 +259,7 @@ fn put_log_id(writes: &mut WriteBatch, family: Family, key: &[u8], log_id: LogId
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use conclave_storage::{EngineView, MemoryEngine};
+    use conclave_storage::MemoryEngine;
     use openraft::entry::RaftEntry as _;
 
     use super::*;
@@ -272,6 +327,28 @@ mod tests {
     #[test]
     fn entries_that_a_snapshot_superseded_are_not_applied() {
         assert!(apply(&store(at(2, 3))).is_empty());
+        assert!(unapplied_commands(&store(at(2, 3)), GROUP).unwrap().is_empty());
+        assert_eq!(unapplied_commands(&store(at(1, 1)), GROUP).unwrap().len(), 3);
+    }
+
+    #[test]
+    fn released_shard_outlasts_a_repair_of_its_target_which_then_answers_that_it_adopted() {
+        let (engine, shard) = (store(at(1, 4)), ShardId(2));
+        let owner = crate::Owner { group: GroupId(4_097), generation: Generation(5), released_to: Some(GROUP) };
+        let mut writes = StoppedReplica::beginning_repair(GROUP);
+        put_owner(&mut writes, shard, owner);
+        let refused = GroupRecord { decided: Some(Decision::refusal(Generation(5))), ..GroupRecord::default() };
+        put_record(&mut writes, GROUP, &refused);
+        engine.write(writes).unwrap();
+        assert!(crate::ownership::store::sweeping(&engine).unwrap().is_empty());
+
+        let stopped = StoppedReplica::read(&engine, GROUP).unwrap();
+        let writes = stopped.into_heir(ReplicaId(9), PeerAddress::default(), &[shard].into(), Generation(6));
+        engine.write(writes.unwrap()).unwrap();
+        let decided = read_record(&engine, GROUP).unwrap().unwrap().decided;
+        assert_eq!(decided, Some(Decision { number: Generation(5), verdict: Verdict::Adopted }));
+        assert_eq!(read_owner(&engine, shard).unwrap(), Some(crate::Owner::active(GROUP, Generation(6))));
+        assert_eq!(engine.get(Family::Node, &repair_key(GROUP)).unwrap(), None);
     }
 
     #[test]

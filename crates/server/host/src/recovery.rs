@@ -104,20 +104,30 @@ impl Recovery {
     }
 
     fn rewrite_store(&self, table: &ClusterTable) -> Result<(), RecoveryError> {
-        // Apply all logs before any jump, so that their commands get the revisions that their clients were told.
-        for replica in StoppedReplica::read_all_with_shards(&*self.engine)? {
-            let engine = self.engine.clone();
-            replica.apply_rest_of_log(Box::new(move |holding| {
-                Box::new(ShardMachine::new(holding.shard, engine.clone(), Arc::default()))
-            }))?;
-        }
-        for ShardReport { shard, .. } in &self.shards {
-            let tables = SnapshotTables(self.engine.clone().snapshot());
-            self.jump
-                .apply(&tables, *shard, |writes| self.engine.write(batch_of(writes)).map_err(RecoveryError::from))?;
-        }
+        let replicas = StoppedReplica::read_all_with_shards(&*self.engine)?;
+        replay_and_jump(&self.engine, replicas, self.shards.iter().map(|report| report.shard), self.jump)?;
         Ok(self.engine.write(recovery::installing(&*self.engine, table)?)?)
     }
+}
+
+/// Applies all logs before any jump, so that their commands get the revisions that their clients were told.
+pub(crate) fn replay_and_jump(
+    engine: &Arc<dyn Engine>,
+    replicas: Vec<StoppedReplica<'_>>,
+    shards: impl Iterator<Item = ShardId>,
+    jump: Jump,
+) -> Result<(), RecoveryError> {
+    for replica in replicas {
+        let engine = engine.clone();
+        replica.apply_rest_of_log(Box::new(move |holding| {
+            Box::new(ShardMachine::new(holding.shard, engine.clone(), Arc::default()))
+        }))?;
+    }
+    for shard in shards {
+        let tables = SnapshotTables(engine.clone().snapshot());
+        jump.apply(&tables, shard, |writes| engine.write(batch_of(writes)).map_err(RecoveryError::from))?;
+    }
+    Ok(())
 }
 
 /// A shard counts as present whichever group has it, and also while it is released.

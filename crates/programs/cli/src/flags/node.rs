@@ -28,7 +28,12 @@ pub enum NodeCommand {
         no_wait: bool,
     },
     /// Move all replicas away from hosts, then remove the hosts from the cluster
-    Remove(NodesArgs),
+    Remove {
+        #[command(flatten)]
+        nodes: NodesArgs,
+        #[command(flatten)]
+        losses: LossFlags,
+    },
     /// Let draining or removed hosts hold replicas again
     Resume(NodesArgs),
 }
@@ -48,4 +53,16 @@ pub struct NodesArgs {
     /// replicas
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub timeout: Option<Duration>,
+}
+
+/// The losses that an operator accepts when hosts are gone for good.
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub struct LossFlags {
+    /// Let each group that has no majority without these hosts continue from its best remaining replica, which may lack
+    /// acknowledged writes
+    #[arg(long)]
+    pub accept_data_loss: bool,
+    /// Also let shards of which no replica remains continue without rooms
+    #[arg(long, requires = "accept_data_loss")]
+    pub accept_missing_shards: bool,
 }

@@ -5,17 +5,19 @@
 
 mod list;
 mod names;
+mod repair;
 mod wait;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use conclave_cluster::repair::Survey;
 use conclave_cluster::{ClusterTable, MetaClientError, MetaCommand, Node, NodeState, TableRevision};
 use conclave_types::{FeatureLevel, GroupId};
 
 use super::operator::{OperatorClient, start_operator_client, table};
-use crate::flags::{NodeCommand, NodesArgs, written_duration};
+use crate::flags::{LossFlags, NodeCommand, NodesArgs, written_duration};
 pub(super) use list::{membership, zone};
 use names::NameError;
 
@@ -39,15 +41,19 @@ enum Action {
 
 /// Runs `conclave node …`.
 pub async fn run(command: NodeCommand) -> Result<()> {
+    let mut accepted = LossFlags::default();
     let (action, arguments) = match command {
         NodeCommand::List { operator, all, output } => return list::print_nodes(&operator, all, output).await,
         NodeCommand::Drain { nodes, no_wait: true } => (Action::BeginDrain, nodes),
         NodeCommand::Drain { nodes, no_wait: false } => (Action::Drain, nodes),
-        NodeCommand::Remove(nodes) => (Action::Remove, nodes),
+        NodeCommand::Remove { nodes, losses } => {
+            accepted = losses;
+            (Action::Remove, nodes)
+        }
         NodeCommand::Resume(nodes) => (Action::Resume, nodes),
     };
     let client = start_operator_client(&arguments.operator)?;
-    let work = Box::pin(change_nodes(&client, action, &arguments));
+    let work = Box::pin(change_nodes(&client, action, &arguments, accepted));
     let done = match arguments.timeout {
         Some(limit) => tokio::time::timeout(limit, work).await.unwrap_or_else(|_| Err(timeout_error(limit))),
         None => work.await,
@@ -64,21 +70,29 @@ fn timeout_error(limit: Duration) -> anyhow::Error {
     )
 }
 
-async fn change_nodes(client: &OperatorClient, action: Action, arguments: &NodesArgs) -> Result<()> {
-    let table = table(client).await?;
-    let mut nodes = select(&table, action, &arguments.names, arguments.if_known)?;
+async fn change_nodes(client: &OperatorClient, action: Action, arguments: &NodesArgs, losses: LossFlags) -> Result<()> {
+    let known = table(client).await?;
+    let survey = match action {
+        Action::Remove => Some(Box::pin(Survey::take(&client.meta_client(), ClusterTable::clone(&known))).await),
+        _ => None,
+    };
+    let table = survey.as_ref().map_or(&*known, |survey| &survey.table);
+    let mut nodes = select(table, action, &arguments.names, arguments.if_known)?;
     nodes.retain(|node| {
-        let reason = reason_to_skip(&table, action, node);
+        let reason = reason_to_skip(table, action, node);
         reason.inspect(|reason| eprintln!("{} {reason}", node.address)).is_none()
     });
     if nodes.is_empty() {
         return Ok(());
     }
-    check_node_commands_are_supported(&table)?;
+    check_node_commands_are_supported(table)?;
+    if let Some(survey) = survey.as_ref().filter(|survey| repair::is_needed(survey, &nodes, losses)) {
+        return Box::pin(repair::give_up(client, survey, &nodes, losses)).await;
+    }
     if action == Action::Resume {
         set_states(client, &nodes, NodeState::Up).await?;
     } else {
-        check_enough_hosts_remain(&table, &nodes)?;
+        check_enough_hosts_remain(table, &nodes)?;
         let revision = set_states(client, &nodes, NodeState::Draining).await?;
         if action != Action::BeginDrain {
             wait::wait_until_nodes_are_empty(client, &nodes, revision).await?;
@@ -178,7 +192,8 @@ pub(super) async fn propose(client: &OperatorClient, command: &MetaCommand) -> R
             Err(error) => last = error,
         }
     }
-    Err(last).context("the metadata group has no leader; start the hosts that are down, and repeat the command")
+    Err(last)
+        .context("the metadata group has no leader; follow the advice of `conclave status`, and repeat the command")
 }
 
 fn newest_table(client: &OperatorClient) -> Result<Arc<ClusterTable>> {

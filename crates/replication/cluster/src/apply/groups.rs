@@ -30,6 +30,10 @@ pub(super) fn found(bootstrap: &Bootstrap, next_replica: &mut ReplicaId) -> Resu
 
 pub(super) fn activate(table: &mut ClusterTable, group: GroupId) -> Result<(), MetaRefusal> {
     let placement = table.grouping.placements.get_mut(&group).ok_or(MetaRefusal::UnknownGroup(group))?;
+    // A late repetition of this command must not end a repair.
+    if placement.heir().is_some() {
+        return Ok(());
+    }
     placement.state = GroupState::Active;
     new_store::replace_lost_group_replicas(placement, &table.nodes, &mut table.next_replica);
     Ok(())

@@ -3,11 +3,14 @@
 //! The cluster table lists a replica either among its group's replicas, or as part of the group's running move. Once it
 //! is listed in neither place, the replica never rejoins the group, and its host erases it.
 
-use conclave_types::{Epoch, GroupId, ReplicaId};
+use conclave_types::{Epoch, FeatureLevel, GroupId, ReplicaId};
 
 use super::{MetaRefusal, new_store, require_replica_move_support};
 use crate::command::{ChangePlacement, PendingReplicaMove};
 use crate::table::{ClusterTable, GroupState, Move, NodeState, Replica, TableError};
+
+/// First feature level at which a replica can be replaced on its own host.
+pub(crate) const RENEWAL_LEVEL: FeatureLevel = FeatureLevel(5);
 
 pub(super) fn change_placement(table: &mut ClusterTable, change: &ChangePlacement) -> Result<(), MetaRefusal> {
     require_replica_move_support(table)?;
@@ -23,7 +26,30 @@ pub(super) fn change_placement(table: &mut ClusterTable, change: &ChangePlacemen
     for group in &change.reverse {
         reverse(table, *group)?;
     }
+    change.renew.iter().try_for_each(|replica| renew(table, *replica))?;
     change.begin.iter().try_for_each(|waiting| begin(table, waiting))
+}
+
+/// Lists a new replica in place of `old`. As after the loss of a store, the group's leader then exchanges the voters.
+fn renew(table: &mut ClusterTable, old: ReplicaId) -> Result<(), TableError> {
+    if table.feature_level < RENEWAL_LEVEL {
+        return Err(TableError::new("feature_level", "must be at least 5 to renew a replica: upgrade all hosts first"));
+    }
+    let found = table.grouping.placements.iter_mut().find_map(|(group, placement)| {
+        let position = placement.replicas.iter().position(|replica| replica.replica == old)?;
+        let has_majority_left = placement.state == GroupState::Active && placement.replicas.len() > 2;
+        (has_majority_left && !table.moves.running.contains_key(group)).then_some((placement, position))
+    });
+    let rule = "must be one of at least three replicas of an active group that has no move";
+    let (placement, position) = found.ok_or_else(|| TableError::new("renew_replicas", rule))?;
+    let new = table.next_replica;
+    table.next_replica = ReplicaId(new.0 + 1);
+    placement.replicas[position].replica = new;
+    placement.epoch = Epoch(placement.epoch.0 + 1);
+    if placement.preferred_leader == old {
+        placement.preferred_leader = new;
+    }
+    Ok(())
 }
 
 fn remove_running_move(table: &mut ClusterTable, group: GroupId) -> Result<Move, TableError> {
@@ -85,8 +111,8 @@ fn exchange(
         GroupId::META => change(&mut table.meta_replicas),
         _ => {
             let placement = table.grouping.placements.get_mut(&group).ok_or(MetaRefusal::UnknownGroup(group))?;
-            if placement.state == GroupState::Creating {
-                return Err(TableError::new("group", format!("{} is still being created", group.0)).into());
+            if placement.state != GroupState::Active {
+                return Err(TableError::new("group", format!("{} is being created or repaired", group.0)).into());
             }
             change(&mut placement.replicas);
             placement.epoch = Epoch(placement.epoch.0 + 1);
@@ -104,7 +130,7 @@ fn exchange(
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use conclave_types::{FeatureLevel, NodeUuid, ShardId};
+    use conclave_types::{NodeUuid, ShardId};
 
     use super::*;
     use crate::apply::tests::{changed, founded};

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use conclave_placement::regroup::PlannedReassignment;
 use conclave_proto::internal::v1::{self as wire, meta_command::Command};
 use conclave_raft::Decision;
-use conclave_types::{ClusterUuid, FeatureLevel, Timestamp};
+use conclave_types::{ClusterUuid, FeatureLevel, ReplicaId, Timestamp};
 use prost::Message;
 
-use super::{Bootstrap, ChangeGroups, ChangePlacement, MetaCommand, PendingReplicaMove, PlannedGroup};
+use super::{Bootstrap, ChangeGroups, ChangePlacement, GiveUpNodes, MetaCommand, PendingReplicaMove, PlannedGroup};
 use crate::access::ChangeAccess;
 use crate::table::grouping::{shard_from_wire, shards_from_wire};
 use crate::table::moves::{
@@ -61,6 +61,10 @@ impl MetaCommand {
             }),
             MetaCommand::ChangePlacement(change) => Command::ChangePlacement(change.to_wire()),
             MetaCommand::ChangeGroups(change) => Command::ChangeGroups(change.to_wire()),
+            MetaCommand::GiveUpNodes(command) => Command::GiveUpNodes(command.to_wire()),
+            MetaCommand::FinishRepair { group, replica } => {
+                Command::FinishRepair(wire::FinishRepair { group: group.0.into(), replica_id: replica.0 })
+            }
             MetaCommand::SetRegrouping { regroups } => Command::SetRegrouping(*regroups),
             MetaCommand::IsolateShard { shard, isolation } => Command::IsolateShard(wire::IsolateShard {
                 shard: shard.0.into(),
@@ -106,6 +110,11 @@ impl MetaCommand {
                 MetaCommand::ChangePlacement(Box::new(ChangePlacement::from_wire(&change)?))
             }
             Command::ChangeGroups(change) => MetaCommand::ChangeGroups(Box::new(ChangeGroups::from_wire(change)?)),
+            Command::GiveUpNodes(command) => MetaCommand::GiveUpNodes(Box::new(GiveUpNodes::from_wire(&command)?)),
+            Command::FinishRepair(finish) => MetaCommand::FinishRepair {
+                group: group_from_wire(finish.group)?,
+                replica: ReplicaId(finish.replica_id),
+            },
             Command::SetRegrouping(regroups) => MetaCommand::SetRegrouping { regroups },
             Command::IsolateShard(isolate) => MetaCommand::IsolateShard {
                 shard: shard_from_wire(isolate.shard)?,
@@ -165,6 +174,7 @@ impl ChangePlacement {
             end_moves: groups(&self.end),
             reverse_moves: groups(&self.reverse),
             begin_moves: begin.collect(),
+            renew_replicas: self.renew.iter().map(|replica| replica.0).collect(),
         }
     }
 
@@ -183,6 +193,7 @@ impl ChangePlacement {
             lost: lost_nodes_from_wire(&change.lost_nodes)?,
             end: groups(&change.end_moves)?,
             reverse: groups(&change.reverse_moves)?,
+            renew: change.renew_replicas.iter().copied().map(conclave_types::ReplicaId).collect(),
             begin: begin.collect::<Result<_, TableError>>()?,
         })
     }

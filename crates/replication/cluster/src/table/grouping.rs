@@ -44,6 +44,9 @@ pub enum GroupState {
     /// The group's replicas are assigned, but it is not known to have committed any entry.
     Creating,
     Active,
+    /// The group has lost its majority. Its only listed replica is yet to be made from its host's store, and gets the
+    /// shards at this generation.
+    Repairing(Generation),
 }
 
 /// The reason why a shard gets a group of its own.
@@ -83,6 +86,19 @@ impl Grouping {
 impl Placement {
     pub fn replica_on(&self, node: NodeUuid) -> Option<Replica> {
         self.replicas.iter().find(|replica| replica.node == node).copied()
+    }
+
+    /// Replaces the replicas. The preferred leader stays if it is among them.
+    pub(crate) fn relist(&mut self, replicas: Vec<Replica>) {
+        let preferred = replicas.iter().find(|replica| replica.replica == self.preferred_leader).or(replicas.first());
+        self.preferred_leader = preferred.map_or(self.preferred_leader, |replica| replica.replica);
+        self.epoch = Epoch(self.epoch.0 + 1);
+        self.replicas = replicas;
+    }
+
+    /// Returns the replica from which the group continues, while it is being repaired.
+    pub fn heir(&self) -> Option<Replica> {
+        self.replicas.first().copied().filter(|_| matches!(self.state, GroupState::Repairing(_)))
     }
 
     pub fn nodes(&self) -> BTreeSet<NodeUuid> {

@@ -61,9 +61,11 @@ impl ClusterTable {
     }
 
     /// True if the replica has left its group for ever. False if the replica's id was assigned after this version of
-    /// the cluster table.
+    /// the cluster table, and while the group is being repaired, because any survivor may still be needed.
     pub fn has_replica_left_group(&self, group: GroupId, replica: ReplicaId) -> bool {
-        replica < self.next_replica && self.replicas_that_must_run(group).all(|running| running.replica != replica)
+        replica < self.next_replica
+            && self.placement(group).is_none_or(|placement| placement.heir().is_none())
+            && self.replicas_that_must_run(group).all(|running| running.replica != replica)
     }
 
     pub(super) fn check_moves(&self) -> Result<(), TableError> {

@@ -7,7 +7,7 @@
 //! | `0x02 project 0x00 subject` | an `AccessChange` with one revocation |
 
 use conclave_proto::internal::v1::{AccessChange, RevocationRecord};
-use conclave_storage::{Engine, EngineError, Family, KeyRange, WriteBatch};
+use conclave_storage::{EngineError, EngineView, Family, KeyRange, WriteBatch};
 use prost::Message;
 
 use super::{ClusterTable, TableError};
@@ -18,7 +18,7 @@ const ACCESS_PREFIX: [u8; 3] = [0, 0, 2];
 const AFTER_ACCESS: [u8; 3] = [0, 0, 3];
 
 impl ClusterTable {
-    pub(crate) fn load(engine: &dyn Engine) -> Result<Option<ClusterTable>, EngineError> {
+    pub(crate) fn load(engine: &dyn EngineView) -> Result<Option<ClusterTable>, EngineError> {
         let Some(bytes) = engine.get(Family::State, &TABLE_KEY)? else { return Ok(None) };
         let foreign = |error: TableError| EngineError::Foreign(format!("the cluster table: {error}"));
         let mut table = ClusterTable::decode(&bytes).map_err(foreign)?;

@@ -76,8 +76,8 @@ impl Follower {
                     let follower = self.clone();
                     let own = cancelled.clone();
                     self.tasks.spawn(async move {
-                        own.run_until_cancelled(follower.watch_host_with_reconnect(&address)).await;
-                        follower.reports.lock().remove(&address);
+                        own.run_until_cancelled(Box::pin(follower.watch_host_with_reconnect(&address))).await;
+                        follower.forget_report(&address);
                     });
                     cancelled.drop_guard()
                 });
@@ -94,7 +94,7 @@ impl Follower {
             let ended = self.watch_host(address).await;
             self.log_stream_end(address, ended);
             self.record_answer(address, Answer::Unreachable);
-            if self.reports.lock().remove(address).is_some() {
+            if self.forget_report(address) {
                 pause.reset();
             }
             pause.wait().await;
@@ -162,9 +162,19 @@ impl Follower {
             if was_cut_off {
                 known.begin_generation();
             }
-            was_cut_off | known.record_host_feature_level(address, level) | known.merge(hints.iter().cloned())
+            let is_news = known.record_host_feature_level(address, level) | known.merge(hints.iter().cloned());
+            reports.insert(address.to_owned(), hints);
+            was_cut_off | is_news | known.record_led(reports.values().flatten())
         });
-        reports.insert(address.to_owned(), hints);
+    }
+
+    /// Returns true if the host had reported.
+    fn forget_report(&self, address: &str) -> bool {
+        let mut reports = self.reports.lock();
+        let had_reported = reports.remove(address).is_some();
+        self.leaders
+            .send_if_modified(|known| had_reported && Arc::make_mut(known).record_led(reports.values().flatten()));
+        had_reported
     }
 
     /// Keeps only the hints that connected hosts report now. Earlier hints may have higher Raft terms.

@@ -51,8 +51,12 @@ impl Follower {
     }
 
     /// True if `confirmed` comes from a metadata group that lacks a running member of the current one. A host that was
-    /// restored from the time before its cluster grew is such a group: it elects itself while the others go on.
+    /// restored from the time before its cluster grew is such a group: it elects itself while the others go on. So
+    /// is the former majority of a metadata group that has been repaired.
     fn has_split_off(&self, current: &ClusterTable, confirmed: &ClusterTable) -> bool {
+        if current.revision.is_repaired_since(confirmed.revision) {
+            return true;
+        }
         let answers = self.answers.borrow();
         current
             .members(GroupId::META)

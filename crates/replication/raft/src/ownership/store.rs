@@ -20,6 +20,14 @@ use crate::wire::WireError;
 /// Its holder waits for nothing but the disk.
 pub(crate) type OwnerLock = Arc<tokio::sync::Mutex<()>>;
 
+/// First byte of a key in [`Family::Node`] that exists while a repair rewrites a group's replica.
+const REPAIRING: u8 = b'P';
+
+pub(crate) fn repair_key(group: GroupId) -> [u8; 3] {
+    let [high, low] = group.0.to_be_bytes();
+    [REPAIRING, high, low]
+}
+
 /// Returns the record of this store's replica of `group`, or `None` if no such replica has applied anything.
 pub fn read_record(view: &dyn EngineView, group: GroupId) -> Result<Option<GroupRecord>, EngineError> {
     let key = keys::group_record(group);
@@ -123,6 +131,10 @@ pub(crate) fn erasing(view: &dyn EngineView, group: GroupId) -> Result<WriteBatc
 /// Returns the deletion of each shard that its owner no longer lists, and that no local replica can still adopt.
 pub(crate) fn sweeping(view: &dyn EngineView) -> Result<WriteBatch, EngineError> {
     let mut writes = WriteBatch::new();
+    // A repair replays steps without their owners, so its records would disown shards that it still needs.
+    if view.scan(Family::Node, KeyRange { from: vec![REPAIRING], to: vec![REPAIRING + 1] }).next().is_some() {
+        return Ok(writes);
+    }
     let mut listed_by = BTreeMap::new();
     for shard in stored_shard_ids(view)? {
         let Some(owner) = read_stored_owner(view, shard)? else { continue };

@@ -106,9 +106,14 @@ impl GroupRecord {
 }
 
 impl Owner {
-    pub(super) fn to_wire(self) -> proto::ShardOwner {
+    pub fn to_wire(self) -> proto::ShardOwner {
         let released_to = self.released_to.map(|target| target.0.into());
         proto::ShardOwner { group: self.group.0.into(), generation: self.generation.0, released_to }
+    }
+
+    /// Returns `None` if a number is out of range.
+    pub fn from_report(wire: proto::ShardOwner) -> Option<Owner> {
+        Owner::from_wire(wire).ok()
     }
 
     pub(super) fn from_wire(wire: proto::ShardOwner) -> Result<Owner, WireError> {

@@ -39,7 +39,7 @@ pub async fn publish_shards_led_here(
     }
 }
 
-/// Asks the metadata group to activate each new group that this host leads. A group serves only after activation.
+/// Asks the metadata group to activate each new or repaired group that this host leads. A group serves only after activation.
 pub async fn activate_groups(serving: Arc<Serving>, cluster: Arc<Cluster>, keep: CancellationToken) {
     let mut leadership = serving.leadership_changed.subscribe();
     let mut table = serving.table.clone();
@@ -50,9 +50,9 @@ pub async fn activate_groups(serving: Arc<Serving>, cluster: Arc<Cluster>, keep:
         let led: Vec<_> = serving.groups.read().values().filter(|group| group.is_led_here()).cloned().collect();
         for group in led {
             let id = group.raft.id();
-            let is_new =
-                |table: &&ClusterTable| table.placement(id).is_some_and(|new| new.state == GroupState::Creating);
-            let Some(present) = present.as_deref().filter(is_new) else { continue };
+            let is_inactive =
+                |table: &&ClusterTable| table.placement(id).is_some_and(|it| it.state != GroupState::Active);
+            let Some(present) = present.as_deref().filter(is_inactive) else { continue };
             match keep.run_until_cancelled(activate(&group.raft, present, &cluster)).await {
                 Some(Ok(())) => {}
                 Some(Err(reason)) => {
@@ -73,6 +73,13 @@ pub async fn activate_groups(serving: Arc<Serving>, cluster: Arc<Cluster>, keep:
 }
 
 async fn activate(group: &Group, table: &ClusterTable, cluster: &Cluster) -> Result<(), Box<dyn Error + Send + Sync>> {
+    if let Some(heir) = table.placement(group.id()).and_then(|placement| placement.heir()) {
+        // A former leader that has not been stopped yet must not end the repair.
+        if heir.replica == group.replica() {
+            cluster.propose(MetaCommand::FinishRepair { group: group.id(), replica: heir.replica }).await?;
+        }
+        return Ok(());
+    }
     let shards = table.shards_of(group.id());
     if group.id().is_shared() && !shards.is_empty() {
         group.found(shards).await?;

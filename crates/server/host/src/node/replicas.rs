@@ -18,6 +18,7 @@ use crate::group::{HostedGroup, reassigning};
 use crate::node::registry;
 use crate::serving::{Serving, Unopened};
 use crate::shard::ShardParts;
+use crate::workers::Blocking;
 
 /// Time that a new group's other replicas wait for the preferred leader to initialize the Raft group. After this time
 /// they initialize the group themselves.
@@ -35,6 +36,7 @@ pub struct ReplicaManager {
     pub serving: Arc<Serving>,
     /// Groups that this process has started to initialize.
     pub founding: Mutex<BTreeSet<GroupId>>,
+    pub blocking: Blocking,
 }
 
 impl ReplicaManager {
@@ -72,6 +74,8 @@ impl ReplicaManager {
             return Ok(());
         }
         self.transport.set_addresses(table.nodes.values().map(|node| (node.node, node.address.clone())));
+        // This comes before any erasure, because an heir may need a shard that a deleted group has released.
+        Box::pin(self.make_heirs(table)).await?;
         for (id, replica) in self.replicas_in_store() {
             if !keep.is_cancelled() && table.has_replica_left_group(id, replica) {
                 self.retire(table, id, replica).await?;
@@ -82,6 +86,8 @@ impl ReplicaManager {
                 return Ok(());
             }
             let Some(hosted) = self.host(id, listed).await? else { continue };
+            let names = table.members(id).map(|(member, node)| (member.replica, node.address.as_str().into()));
+            hosted.raft.set_listed_hosts(names.collect());
             // Initialize every group that is still being created. Do so even if the replica already
             // existed before this host restarted, because all hosts may have crashed before any of them initialized the
             // group.
@@ -105,7 +111,7 @@ impl ReplicaManager {
     }
 
     /// Returns this store's replicas, including those that could not be opened.
-    fn replicas_in_store(&self) -> Vec<(GroupId, ReplicaId)> {
+    pub(super) fn replicas_in_store(&self) -> Vec<(GroupId, ReplicaId)> {
         let mut held: Vec<_> =
             self.serving.groups.read().iter().map(|(id, group)| (*id, group.raft.replica())).collect();
         held.extend(self.serving.unopened.read().iter().map(|(id, unopened)| (*id, unopened.replica)));
@@ -116,16 +122,20 @@ impl ReplicaManager {
     /// store (RocksDB database) for this node. In that case the host is running on an outdated copy of its data folder,
     /// and will exit with an error when it tries to register with the cluster.
     async fn retire(&self, table: &ClusterTable, id: GroupId, replica: ReplicaId) -> Result<(), OpenReplicaError> {
-        self.serving.unopened.write().remove(&id);
-        let open = self.serving.groups.write().remove(&id);
-        if let Some(group) = open {
-            group.stop().await;
-        }
+        self.stop(id).await;
         match table.node(self.node).is_some_and(|node| node.store == self.store) {
             true => retired::erase(&self.raft, id, replica).await?,
             false => warn!(group = id.0, replica = replica.0, "this replica was replaced by another; it is stopped"),
         }
         Ok(self.raft.write_durably(registry::forgetting(id)).await?)
+    }
+
+    pub(super) async fn stop(&self, id: GroupId) {
+        self.serving.unopened.write().remove(&id);
+        let open = self.serving.groups.write().remove(&id);
+        if let Some(group) = open {
+            group.stop().await;
+        }
     }
 
     /// Returns the replica that the cluster table lists for this node, and opens the replica if needed.

@@ -3,12 +3,18 @@
 use std::collections::BTreeMap;
 
 use conclave_proto::internal::v1 as wire;
+use conclave_proto::v1::HostDisk;
 use conclave_raft::{Decision, Group, shard_range};
-use conclave_storage::{Engine, Family};
+use conclave_storage::{DiskSpace, Engine, Family};
 use conclave_types::{GroupId, ShardId};
 
 use crate::group::HostedGroup;
 use crate::serving::Serving;
+
+pub fn of_disk(engine: &dyn Engine) -> Option<HostDisk> {
+    let DiskSpace { total_bytes, free_bytes, reserve_bytes } = engine.disk_space()?;
+    Some(HostDisk { total_bytes, free_bytes, reserve_bytes })
+}
 
 pub fn of_groups(serving: &Serving, engine: &dyn Engine) -> Vec<wire::GroupReport> {
     let (opened, unopened) = (serving.groups.read().clone(), serving.unopened.read().clone());
@@ -21,7 +27,7 @@ pub fn of_groups(serving: &Serving, engine: &dyn Engine) -> Vec<wire::GroupRepor
         let replica = Some(wire::ShardStatus { replica_id, stopped_reason, ..Default::default() });
         wire::GroupReport { group: group.0.into(), replica, ..Default::default() }
     });
-    let mut all: Vec<_> = opened.values().map(|group| report(group, &sizes)).chain(unopened).collect();
+    let mut all: Vec<_> = opened.values().map(|group| report(group, &sizes, engine)).chain(unopened).collect();
     all.sort_by_key(|report| report.group);
     all
 }
@@ -47,12 +53,19 @@ pub fn of_shards(serving: &Serving, groups: &[wire::GroupReport]) -> Vec<wire::S
     rows.into_iter().map(status).collect()
 }
 
-fn report(group: &HostedGroup, sizes: &BTreeMap<ShardId, u64>) -> wire::GroupReport {
+fn report(group: &HostedGroup, sizes: &BTreeMap<ShardId, u64>, engine: &dyn Engine) -> wire::GroupReport {
     let (record, load) = (group.raft.record(), group.load.lock().clone());
     let of_active = |bytes: &BTreeMap<ShardId, u64>| {
         record.active.keys().filter_map(|shard| Some((shard.0.into(), *bytes.get(shard)?))).collect()
     };
+    let lacking_bytes = group.raft.lacking_bytes();
+    let freeable_bytes = |_| -> u64 {
+        let ranges: Vec<_> = record.active.keys().copied().map(shard_range).collect();
+        engine.gain_from_freeing(engine.estimate_bytes(Family::State, &ranges).iter().sum())
+    };
     wire::GroupReport {
+        lacking_bytes,
+        freeable_bytes: lacking_bytes.map_or(0, freeable_bytes),
         group: group.raft.id().0.into(),
         replica: Some(wire::ShardStatus { leading: group.is_led_here(), ..replica_status(&group.raft) }),
         closed: record.closed.map(Decision::to_wire),
@@ -68,7 +81,15 @@ pub fn replica_status(group: &Group) -> wire::ShardStatus {
     // Check twice that the membership is committed: before and after reading the voters. If a membership change begins
     // or ends in between, one of the checks fails, and the status reports a change in progress.
     let (was_committed, status) = (group.is_membership_committed(), group.status());
+    let last = group.leader_of_last_entry();
     wire::ShardStatus {
+        last_term: last.map_or(0, |last| last.term),
+        last_leader: last.map_or(0, |last| last.leader.0),
+        joint_voters: group
+            .joint_voters()
+            .into_iter()
+            .map(|set| wire::VoterSet { voters: Vec::from_iter(set) })
+            .collect(),
         changing_members: !was_committed || !group.is_membership_committed(),
         replica_id: status.replica.0,
         term: status.term,

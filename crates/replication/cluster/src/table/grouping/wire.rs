@@ -83,11 +83,14 @@ impl Isolation {
 
 impl Placement {
     fn to_wire(&self) -> wire::Shard {
-        let state = match self.state {
-            GroupState::Creating => wire::ShardState::Creating,
-            GroupState::Active => wire::ShardState::Active,
+        let (state, repair_generation) = match self.state {
+            GroupState::Creating => (wire::ShardState::Creating, None),
+            GroupState::Active => (wire::ShardState::Active, None),
+            // A gateway of release 0.4.0 would refuse a table with a new state.
+            GroupState::Repairing(generation) => (wire::ShardState::Creating, Some(generation.0)),
         };
         wire::Shard {
+            repair_generation,
             epoch: self.epoch.0,
             state: state.into(),
             replicas: self.replicas.iter().copied().map(Replica::to_wire).collect(),
@@ -97,7 +100,9 @@ impl Placement {
 
     fn from_wire(shard: &wire::Shard) -> Result<Self, TableError> {
         let state = match shard.state() {
-            wire::ShardState::Creating => GroupState::Creating,
+            wire::ShardState::Creating => {
+                shard.repair_generation.map(Generation).map_or(GroupState::Creating, GroupState::Repairing)
+            }
             wire::ShardState::Active => GroupState::Active,
             wire::ShardState::Unspecified => return Err(TableError::new("shards.state", "is missing or unknown")),
         };
