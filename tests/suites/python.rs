@@ -36,6 +36,8 @@ files!(
     lives,
     models,
     object_stores,
+    outages,
+    repairs,
     restores,
     roles,
     soak,

@@ -105,7 +105,7 @@ async fn run_lease_expiry_load(
     Ok(history)
 }
 
-fn mint(table: &ClusterTable, token: &ClusterToken, participant: usize, clock: &MachineClock) -> Result<String> {
+pub fn mint(table: &ClusterTable, token: &ClusterToken, participant: usize, clock: &MachineClock) -> Result<String> {
     let key = conclave_access::signing_key_for_operator(table, token, &"default".parse()?)?;
     let spec = NewTokenContents {
         participant: format!("participant-{participant}").parse()?,

@@ -9,9 +9,9 @@ use crate::plan::Plan;
 
 pub const USAGE: &str = "\
 conclave-simulation --seed N [--seconds 60] [--expiries N] [--grow] [--copies] [--slow] [--hosts N] [--history FILE]
-                    [--timeline FILE] [--log FILTER] [--no-files] [--regroup] [--protocol]
+                    [--timeline FILE] [--log FILTER] [--disks] [--no-files] [--regroup] [--protocol]
 conclave-sweep [--mutations] [--seeds FROM..TO] [--minutes N] [--seconds 60] [--expiries N] [--grow] [--hosts N]
-               [--copies] [--slow] [--jobs N] [--twice] [--ledger FILE] [--no-files] [--regroup] [--protocol]
+               [--copies] [--slow] [--disks] [--jobs N] [--twice] [--ledger FILE] [--no-files] [--regroup] [--protocol]
 
 The first plays one seed and prints what came of it as one line of JSON; the second plays many, each in a process of its
 own, and sums up. With --expiries a seed takes as long as it takes to let so many leases end under kills of leaders; one
@@ -19,6 +19,9 @@ seed, unless --seeds says more. With --grow the cluster grows from three to five
 first three. With --copies a short run clones one host and resets one disk to an earlier state. With --no-files the
 workload leaves out files. With --slow the network has a lasting delay instead of random faults. With --regroup shards
 keep changing their groups. With --protocol only Raft groups run, and each reassignment meets a chosen mishap.
+With --full-disk a host returns with a nearly full disk, and needs snapshots.
+With --repair a group loses its majority for good, and the operator gives the hosts up.
+With --disks one disk or all disks hang or are slow for long.
 ";
 
 /// Options of the command line.
@@ -35,6 +38,12 @@ pub struct Options {
     pub copies: bool,
     /// Run the scenario with a lasting delay. It ignores `seconds`.
     pub slow: bool,
+    /// Run the scenario in which a host returns with a nearly full disk. It ignores `seconds` and `hosts`.
+    pub full_disk: bool,
+    /// Run the scenario with disks that hang or are slow. It ignores `seconds` and `hosts`.
+    pub disks: bool,
+    /// Run the scenario in which a group loses its majority. It ignores the other scenarios, `seconds` and `hosts`.
+    pub repair: bool,
     /// Add constant reassignment to the run.
     pub regroup: bool,
     /// Run the scenario with only Raft groups and reassignments.
@@ -64,6 +73,9 @@ impl Options {
             grow: false,
             copies: false,
             slow: false,
+            full_disk: false,
+            disks: false,
+            repair: false,
             regroup: false,
             protocol: false,
             has_files: true,
@@ -95,6 +107,9 @@ impl Options {
                 "--grow" => options.grow = true,
                 "--copies" => options.copies = true,
                 "--slow" => options.slow = true,
+                "--full-disk" => options.full_disk = true,
+                "--disks" => options.disks = true,
+                "--repair" => options.repair = true,
                 "--regroup" => options.regroup = true,
                 "--protocol" => options.protocol = true,
                 "--no-files" => options.has_files = false,
@@ -132,6 +147,11 @@ impl Options {
             !options.regroup || !(options.copies || options.slow),
             "--regroup: leave out --copies and --slow"
         );
+        anyhow::ensure!(
+            !options.disks
+                || !(options.grow || options.copies || options.slow || options.regroup || options.expiries.is_some()),
+            "--disks is a scenario of its own: leave out --expiries, --grow, --copies, --slow and --regroup"
+        );
         Ok(options)
     }
 }
@@ -140,9 +160,12 @@ impl Options {
     /// Returns the configuration of the simulation run for `seed`.
     pub fn plan(&self, seed: u64) -> Plan {
         let plan = match self.expiries {
+            _ if self.repair => return Plan::for_repair(seed),
             Some(expiries) => Plan::for_lease_expiry_test(seed, expiries, self.hosts),
             None if self.grow => Plan::for_growth(seed, Duration::from_secs(self.seconds)),
             None if self.copies => Plan::for_copies(seed),
+            None if self.disks => Plan::for_bad_disks(seed),
+            None if self.full_disk => Plan::for_full_disk(seed),
             None if self.slow => Plan::for_slowness(seed),
             None if self.regroup => {
                 Plan::new(seed, Duration::from_secs(self.seconds), self.hosts.or(Some([3, 3, 4][seed as usize % 3])))
@@ -165,8 +188,11 @@ impl Options {
         let switches = [
             ("--no-files", !self.has_files),
             ("--slow", self.slow),
+            ("--full-disk", self.full_disk),
+            ("--disks", self.disks),
             ("--copies", self.copies),
             ("--grow", self.grow),
+            ("--repair", self.repair),
             ("--regroup", self.regroup),
             ("--protocol", self.protocol),
         ];

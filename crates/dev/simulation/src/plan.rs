@@ -96,12 +96,18 @@ pub struct Plan {
     pub departures: Vec<Departure>,
     /// True if the run clones a host and resets a disk. It then injects faults twice, each time for `harm`.
     pub copies: bool,
+    /// True if a host returns with a nearly full disk, instead of random faults.
+    pub has_full_disk: bool,
+    /// True if a group loses its majority for good. The run then has a client and checks of its own.
+    pub repairs: bool,
     /// True if shards keep changing their groups. With an odd seed, the cluster begins with single groups.
     pub regroups: bool,
     /// True if the run has only Raft groups, without rooms, gateways and controller.
     pub is_protocol_only: bool,
     /// If set, the run has this delay instead of random faults.
     pub slowness: Option<Slowness>,
+    /// True if the run has disks that hang or are slow for long, instead of random faults.
+    pub has_bad_disks: bool,
     /// Duration of the phase in which faults are injected. The phase starts at the workload's first write. A run that
     /// tests lease expiry ends the phase earlier, once enough leases have expired. A run that adds and replaces hosts
     /// divides this duration among its stages.
@@ -145,7 +151,10 @@ impl Plan {
             expiries: None,
             departures: Vec::new(),
             copies: false,
+            has_full_disk: false,
             slowness: None,
+            has_bad_disks: false,
+            repairs: false,
             regroups: false,
             is_protocol_only: false,
             harm: lasts.saturating_sub(HEAL),
@@ -238,6 +247,26 @@ impl Plan {
             raft: RaftOptions::default(),
             ..Plan::for_copies(seed)
         }
+    }
+
+    /// Returns a plan with disks that hang or are slow, and the default timeouts.
+    pub fn for_bad_disks(seed: u64) -> Plan {
+        let mut plan = Plan { slowness: None, has_bad_disks: true, rooms: 2, ..Plan::for_slowness(seed) };
+        plan.balance.balance_leaders_after = (!seed.is_multiple_of(2)).then_some(Duration::from_secs(1));
+        plan
+    }
+
+    /// Returns a plan in which a host returns with a nearly full disk. Logs are short, so it needs snapshots.
+    pub fn for_full_disk(seed: u64) -> Plan {
+        let plan = Plan::for_copies(seed);
+        let raft = RaftOptions { compact_after_entries: 10, keep_log_entries: 0, ..plan.raft.clone() };
+        Plan { has_full_disk: true, copies: false, shards: 4, rooms: 2, raft, ..plan }
+    }
+
+    /// Returns a plan in which a group of a cluster of six loses its majority.
+    pub fn for_repair(seed: u64) -> Plan {
+        let plan = Plan::new(seed, HEAL, Some(6));
+        Plan { repairs: true, gateways: 1, shards: 8, rooms: 12, tick: Duration::from_millis(5), ..plan }
     }
 
     /// Adds constant reassignment. That needs more shards than hosts, and moments in which all hosts are healthy.

@@ -7,6 +7,9 @@
 
 mod check;
 mod copies;
+mod full_disk;
+mod disks;
+mod repair;
 mod slow;
 
 use std::ops::RangeInclusive;
@@ -166,7 +169,9 @@ impl World {
             history: Mutex::default(),
         });
         let load = client::Load { plan: plan.clone(), settings, gateways: gateways.clone(), clock };
-        sim.client("load", client::run(load, stage.clone()));
+        if !plan.repairs {
+            sim.client("load", client::run(load, stage.clone()));
+        }
         let nemesis = Nemesis::new(plan, machines.clone(), gateways, stage.flood.clone());
         Ok(World {
             sim,
@@ -188,14 +193,21 @@ impl World {
 
     /// Runs all phases and checks the results.
     fn play(&mut self, plan: &Plan) -> Result<Finding> {
+        if plan.repairs {
+            return repair::play(self, plan);
+        }
         let Some(faults) = self.until(STARTUP_TIMEOUT, |world| world.stage.faults.lock().clone())? else {
             return Ok(Finding::Violations(vec!["the cluster was not born, and nothing was wrong".into()]));
         };
         self.regrouping = plan.regroups.then(|| Regrouping::start(&mut self.sim, plan, self.machines.clone()));
         if plan.grows() {
             self.grow(plan, &faults)?;
+        } else if plan.has_full_disk {
+            full_disk::play(self, plan, &faults)?;
         } else if plan.copies {
             copies::play(self, plan, &faults)?;
+        } else if plan.has_bad_disks {
+            disks::play(self, plan, &faults)?;
         } else if let Some(slowness) = plan.slowness {
             slow::play(self, plan, slowness, &faults)?;
         } else {

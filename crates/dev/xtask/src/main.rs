@@ -80,12 +80,14 @@ Long runs, which `test` leaves out or runs at a smaller size:
     fuzz [--minutes N]      fuzz updates, messages, frames and log entries
   mutations             plant seven bugs, one at a time, and check that the suites catch each
   sim [--seeds FROM..TO] [--minutes M] [--seed N] [--mutations] [--expiries N] [--grow] [--copies] [--slow]
-      [--regroup] [--protocol] [--optimised]
+      [--disks] [--repair] [--regroup] [--protocol] [--optimised]
                         simulate many seeds and write a report; --seed prints the timeline of one; --mutations counts
                         the seeds that catch each planted bug; --expiries lets leases expire while leaders are killed;
                         --grow grows a cluster from three to five hosts and then replaces the first three;
                         --copies clones a host and resets a disk to an earlier state;
                         --slow delays the network for the whole run; --regroup keeps reassigning shards;
+                        --disks makes disks hang or slows them;
+                        --repair lets a group lose its majority, and repairs it;
                         --protocol runs only Raft groups, and gives each reassignment a mishap;
                         --optimised makes a separate, faster build for a long run
   agents [editors | direct | conformance]

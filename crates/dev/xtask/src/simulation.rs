@@ -28,9 +28,21 @@ pub fn run(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
     let mut command = Command::new(artifacts.binary("conclave-sweep")?);
     command.args(arguments.iter().filter(|argument| *argument != OPTIMISED));
     command.env(LABEL, format!("{date}, {}", commit(build.cargo.root())?));
-    if !["--mutations", "--seed", "--expiries", "--grow", "--copies", "--slow", "--twice", "--protocol"]
-        .into_iter()
-        .any(asks)
+    if ![
+        "--mutations",
+        "--seed",
+        "--expiries",
+        "--grow",
+        "--copies",
+        "--full-disk",
+        "--slow",
+        "--disks",
+        "--repair",
+        "--twice",
+        "--protocol",
+    ]
+    .into_iter()
+    .any(asks)
     {
         command.arg("--ledger").arg(build.cargo.root().join(REPORTS).join(REPORT));
     }

@@ -6,7 +6,7 @@ use anyhow::Result;
 use conclave_workload::checks::{Demand, Verdict, overlaps, soonest, verify_history, violations};
 use conclave_workload::history::History;
 
-use super::{LOOK_EVERY, World, copies, slow};
+use super::{LOOK_EVERY, World, copies, disks, slow};
 use crate::invariants::{applied, placement};
 use crate::outcome::{Expired, Finding};
 use crate::plan::{HEAL, Plan};
@@ -22,7 +22,7 @@ impl World {
     /// Checks the replicas and the workload's history. `healed` is the time at which the last fault ended, on the clock
     /// that the history uses.
     pub(super) fn check(&mut self, plan: &Plan, history: History, healed: u64) -> Result<Finding> {
-        let mut found = if plan.grows() || plan.copies || plan.regroups {
+        let mut found = if plan.grows() || plan.has_full_disk || plan.copies || plan.regroups {
             self.wait_until_replicas_match_table()?
         } else {
             Vec::new()
@@ -30,20 +30,20 @@ impl World {
         found.extend(self.invariants.compare_logs(&self.machines)?);
         found.extend(self.compare_replica_states()?);
         found.extend(stalled(&history, healed));
-        found.extend(slow::stalled(&history));
+        found.extend([slow::STEADY, disks::BAD_DISK].into_iter().flat_map(|kind| slow::stalled(&history, kind)));
         Ok(self.check_history(plan, history, found))
     }
 
     /// Waits until the hosts hold exactly the replicas that the cluster table lists, or until a timeout. Returns the
     /// differences that remain after a timeout.
-    fn wait_until_replicas_match_table(&mut self) -> Result<Vec<String>> {
+    pub(super) fn wait_until_replicas_match_table(&mut self) -> Result<Vec<String>> {
         self.until(PLACEMENT_TIMEOUT, |world| placement::differences(&world.machines).is_empty().then_some(()))?;
         let differences = placement::differences(&self.machines).into_iter();
         Ok(differences.map(|what| format!("{PLACEMENT_TIMEOUT:?} after the end: {what}")).collect())
     }
 
     /// Waits until the replicas of each group reach the same applied index, then compares their states.
-    fn compare_replica_states(&mut self) -> Result<Vec<String>> {
+    pub(super) fn compare_replica_states(&mut self) -> Result<Vec<String>> {
         let mut states = applied::states(&self.machines)?;
         let end = self.sim.elapsed() + SETTLES_WITHIN;
         while !applied::behind(&states).is_empty() && self.sim.elapsed() < end {
@@ -100,6 +100,10 @@ impl World {
             // Such a run is too short for every rare operation. Its steps wait for writes, and the sweep checks that
             // each kind of operation occurs in some run.
             Demand::new(0).and(copies::CLONE, 1).and(copies::RESET, 1)
+        } else if plan.has_bad_disks {
+            Demand::new(0).and(disks::BAD_DISK, 1)
+        } else if plan.has_full_disk {
+            Demand::new(0).and(super::full_disk::RETURN, 1)
         } else if plan.slowness.is_some() {
             Demand::new(0).and(slow::STEADY, 2)
         } else {

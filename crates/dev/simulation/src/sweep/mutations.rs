@@ -28,7 +28,11 @@ pub fn run(options: &Options) -> Result<ExitCode> {
     ensure!(conclave_faults::CAN_INJECT, "built without planted bugs: build it with `cargo xtask sim`");
     println!("| bug | seeds until caught | mean | found as |\n|---|---|---|---|");
     let mut caught = 0;
-    let bugs = if options.protocol { &Bug::OF_REASSIGNMENT[..] } else { &Bug::OF_REPLICATION };
+    let bugs = match (options.repair, options.protocol) {
+        (true, _) => &Bug::OF_REPAIR[..],
+        (false, true) => &Bug::OF_REASSIGNMENT,
+        (false, false) => &Bug::OF_REPLICATION,
+    };
     let bugs: Vec<Bug> = bugs.iter().copied().filter(|bug| *bug != NOT_HERE).collect();
     for bug in bugs.iter().copied() {
         let searches: Vec<(u64, String)> = search(options, bug);

@@ -104,6 +104,10 @@ impl Summary {
             return missing;
         }
         let never = |event: &&str| self.scenario_events.get(*event).is_none_or(|count| *count == 0);
+        if options.repair {
+            // Each run checks that its scenario took place.
+            return missing;
+        }
         if options.protocol {
             let events = protocol::events_that_a_test_must_cover().filter(|_| self.seeds > 1);
             missing.extend(events.filter(never).map(|event| format!("never: {event}")));
@@ -121,7 +125,10 @@ impl Summary {
             }
             return missing;
         }
-        if options.slow || ((options.copies || options.regroup) && self.seeds < SEEDS_FOR_ALL_KINDS) {
+        if options.full_disk
+            || options.slow
+            || ((options.copies || options.regroup) && self.seeds < SEEDS_FOR_ALL_KINDS)
+        {
             // A few short runs may lack a rare operation. Each run checks that its scenario took place.
             return missing;
         }

@@ -31,6 +31,10 @@ pub fn run(sweep: &Path, root: &Path, steps: &mut Steps) -> Result<()> {
             "a cluster that grows",
             small_or_full(&["--grow", "--seeds", "0..2"][..], &["--grow", "--twice", "--seeds", "0..2"]),
         ),
+        // Odd seeds renew a replica.
+        ("a full disk", &["--full-disk", "--seeds", small_or_full("1..2", "0..12")]),
+        // Odd seeds repair the metadata group.
+        ("repairs", &["--repair", "--seeds", small_or_full("0..2", "0..24")]),
         // Even and odd seeds reset the disk in different ways.
         ("a clone and a reset disk", &["--copies", "--seeds", "2..5"]),
     ] {
@@ -40,9 +44,20 @@ pub fn run(sweep: &Path, root: &Path, steps: &mut Steps) -> Result<()> {
     }
     // A new seed may find an old bug, which must not keep an unrelated change from passing CI.
     if small_or_full(true, false) {
-        steps.leave_to_full_form("simulation: the seed of the commit");
+        steps.leave_to_full_form(
+            "simulation: the planted bugs of reassignments and repairs, and the seed of the commit",
+        );
         return Ok(());
     }
+    let mut command = Command::new(sweep);
+    command.args(["--protocol", "--seconds", "30", "--mutations"]);
+    steps.counted("planted bugs of reassignments", command)?;
+    let mut command = Command::new(sweep);
+    command.args(["--repair", "--mutations"]);
+    steps.counted("planted bugs of repairs", command)?;
+    let mut command = Command::new(sweep);
+    command.args(["--disks", "--seeds", "0..8"]);
+    steps.counted("hung and slow disks", command)?;
     let seed = seed_of(&commit(root)?)?;
     let mut command = Command::new(sweep);
     command.args(["--seeds", &format!("{seed}..{}", seed + 1)]);
