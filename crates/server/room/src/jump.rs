@@ -1,7 +1,8 @@
 //! Moves the counters of a restored shard past the values that lost writes may have used.
 //!
 //! Clients keep revisions, item numbers, room numbers (in uids and etags) and room key numbers. Issuing one of them
-//! again would let an old fencing token, acknowledgement or room key act on new data.
+//! again would let an old fencing token, acknowledgement or room key act on new data. The offsets of streams
+//! [follow](crate::stream::shift) the revisions.
 //!
 //! Counters jump to a value derived from the time. A fixed distance would repeat numbers when one backup is restored
 //! twice. The jump is no log entry: it rewrites a stopped replica, from which all other replicas are then copied.
@@ -104,7 +105,7 @@ impl Jump {
     }
 
     fn past(self, counter: u64) -> u64 {
-        if counter < self.number { self.number } else { counter.saturating_add(FALLBACK_DISTANCE) }
+        past(counter, self.number)
     }
 
     fn past_key(self, counter: u32) -> u32 {
@@ -113,4 +114,9 @@ impl Jump {
             false => counter.saturating_add(FALLBACK_KEY_DISTANCE).min(RoomKeyNumber::MAX.0),
         }
     }
+}
+
+/// Returns the value to which a counter jumps at a time in microseconds.
+pub(crate) fn past(counter: u64, microseconds: u64) -> u64 {
+    if counter < microseconds { microseconds } else { counter.saturating_add(FALLBACK_DISTANCE) }
 }

@@ -8,11 +8,13 @@ pub(crate) mod close;
 pub(crate) mod delete;
 pub(crate) mod deleted;
 pub(crate) mod import;
+pub(crate) mod shift;
 
 use bytes::Bytes;
 use conclave_types::job::MAX_JOB_STREAMS;
 use conclave_types::{JobAttempt, Revision, RoomUid, StreamPath, Timestamp};
 
+use self::shift::Shift;
 use crate::codec::{Reader, Record, Writer};
 use crate::keys::Due;
 use crate::state::{State, load};
@@ -36,6 +38,7 @@ pub struct Stream {
     pub update_time: Timestamp,
     /// Appends do not move the timer. If it fires too early, it is set again.
     pub timer: Option<Timestamp>,
+    pub shift: Option<Shift>,
 }
 
 pub(crate) struct Piece {
@@ -70,7 +73,9 @@ impl Stream {
     fn push(&mut self, state: &mut State<'_>, room: RoomUid, piece: Piece) {
         if !piece.data.is_empty() {
             self.end += piece.data.len() as u64;
-            state.overlay.put(state.keys.stream_piece(room, self.content, self.end), piece.encode());
+            state
+                .overlay
+                .put(state.keys.stream_piece(room, self.content, self.end - self.shifted_bytes()), piece.encode());
         }
     }
 
@@ -90,7 +95,7 @@ impl Stream {
     }
 
     fn discard_pieces(&self, state: &mut State<'_>, room: RoomUid) {
-        state.schedule(state.clock(), &Due::Pieces(room, self.content, self.start));
+        state.schedule(state.clock(), &Due::Pieces(room, self.content, self.start - self.shifted_bytes()));
     }
 
     fn join_job(&self, state: &mut State<'_>, room: RoomUid, path: &StreamPath) -> Result<(), ApplyError> {
@@ -142,6 +147,10 @@ impl Record for Stream {
         writer.time(self.create_time);
         writer.time(self.update_time);
         writer.optional_time(self.timer);
+        if let Some(Shift { bytes, past }) = self.shift {
+            writer.varint(bytes);
+            writer.revision(past);
+        }
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
@@ -160,6 +169,11 @@ impl Record for Stream {
             create_time: reader.time()?,
             update_time: reader.time()?,
             timer: reader.optional_time()?,
+            shift: if reader.is_at_end() {
+                None
+            } else {
+                Some(Shift { bytes: reader.varint()?, past: reader.revision()? })
+            },
         })
     }
 }

@@ -199,6 +199,7 @@ fn stream(stream: v1::Stream) -> Parsed<Stream> {
         create_time: time(stream.create_time)?,
         update_time: time(stream.update_time)?,
         timer: None,
+        shift: None,
     })
 }
 

@@ -35,7 +35,8 @@ impl<'a> StreamView<'a> {
     /// revision. The offset must lie within the stream.
     pub fn read(&self, offset: u64, enough: usize) -> Result<(Vec<u8>, Revision), TableError> {
         let (mut data, mut revision) = (Vec::new(), self.stream.content);
-        let range = self.keys.stream_pieces(self.room, self.stream.content, offset);
+        let shift = self.stream.shifted_bytes();
+        let range = self.keys.stream_pieces(self.room, self.stream.content, offset.saturating_sub(shift));
         let mut pairs = self.reads.scan(&range.start, &range.end);
         for _ in 0..MAX_PIECES {
             let position = offset + data.len() as u64;
@@ -44,7 +45,7 @@ impl<'a> StreamView<'a> {
             }
             let missing = || damaged(Piece::NAME, "missing");
             let (key, value) = pairs.next().ok_or_else(missing)??;
-            let (piece, unread) = (Piece::decode(value)?, Keys::parse_trailing_number(&key)? - position);
+            let (piece, unread) = (Piece::decode(value)?, Keys::parse_trailing_number(&key)? + shift - position);
             data.extend_from_slice(&piece.data[piece.data.len().checked_sub(unread as usize).ok_or_else(missing)?..]);
             revision = piece.revision;
         }

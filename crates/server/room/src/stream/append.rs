@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use conclave_types::{JobAttempt, RoomUid, StreamPath};
 
-use super::{Piece, Stream, deleted};
+use super::{Piece, Stream, deleted, shift};
 use crate::output::Output;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
@@ -37,16 +37,20 @@ impl Apply for AppendToStream {
         let AppendToStream { room, path, content_type, data, writer, restart, ttl_ms, .. } = self;
         let (revision, size) = (state.next_revision(room)?, found.as_ref().map_or(0, Stream::size));
         let mut stream = match found {
-            Some(stream) => stream,
+            Some(mut stream) => {
+                stream.shift_past_lost_appends(state, room)?;
+                stream
+            }
             None => {
-                let (start, create_time) = (deleted::forget(state, room, &path)?, state.clock());
+                let start = deleted::forget(state, room, &path)?.max(shift::lowest_start(state)?);
+                let create_time = state.clock();
                 Stream { content_type, content: revision, start, end: start, create_time, ..Stream::default() }
             }
         };
         if restart && stream.end > stream.start {
             stream.discard_pieces(state, room);
             // One offset is skipped, so that a reader at the former end also lies before the new start.
-            stream = Stream { content: revision, start: stream.end + 1, end: stream.end + 1, ..stream };
+            stream = Stream { content: revision, start: stream.end + 1, end: stream.end + 1, shift: None, ..stream };
         }
         if std::mem::replace(&mut stream.writer, writer).is_none() {
             stream.join_job(state, room, &path)?;

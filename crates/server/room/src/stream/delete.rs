@@ -80,6 +80,7 @@ fn delete(state: &mut State<'_>, room: RoomUid, path: &StreamPath, mut stream: S
     stream.discard_pieces(state, room);
     Output::Streams.release(state, room, stream.size())?;
     state.overlay.delete(state.keys.stream(room, path));
+    stream.shift_past_lost_appends(state, room)?;
     deleted::remember(state, room, path, stream.end);
     state.emit(Effect::StreamChanged { room, path: path.clone() });
     state.next_revision(room)

@@ -1,9 +1,10 @@
-//! Imports archived streams. They keep their offsets, but get new revisions: a reader with an old one starts anew.
+//! Imports archived streams. They keep their offsets until [the next append](super::shift), but get new revisions: a
+//! reader with an old one starts anew.
 
 use bytes::Bytes;
 use conclave_types::{RoomUid, StreamPath};
 
-use super::{Piece, Stream, deleted};
+use super::{Piece, Shift, Stream, deleted};
 use crate::archive::import::{is_plausible, require};
 use crate::output::Output;
 use crate::state::State;
@@ -18,7 +19,9 @@ pub(crate) fn stream(
 ) -> Result<(), ApplyError> {
     require(Stream::find(state, room, path)?.is_none() && is_plausible(archived.start, state.clock()))?;
     deleted::forget(state, room, path)?;
-    let mut stream = Stream { content: state.next_revision(room)?, end: archived.start, timer: None, ..archived };
+    let shift = Shift::of_import(state).filter(|_| archived.conclusion.is_none());
+    let mut stream =
+        Stream { content: state.next_revision(room)?, end: archived.start, timer: None, shift, ..archived };
     if let (None, Some(writer)) = (&stream.conclusion, &stream.writer) {
         match Job::find(state, room, &writer.job)? {
             Some(Job { conclusion: None, .. }) => stream.join_job(state, room, path)?,

@@ -32,14 +32,14 @@ fn play(mut shard: Shard, history: Vec<Operation>) -> Shard {
     shard
 }
 
-fn export(shard: &Shard) -> Vec<Archived> {
+pub(super) fn export(shard: &Shard) -> Vec<Archived> {
     let mut cursor = Cursor::new(SHARD, ROOM);
     let steps = std::iter::from_fn(|| cursor.step(&shard.tables).unwrap()).flatten();
     steps.filter_map(|step| if let Exported::Record(record) = step { Some(record) } else { None }).collect()
 }
 
 /// Imports each record with a command of its own, and ignores refusals.
-fn import(records: Vec<Archived>) -> Shard {
+pub(super) fn import(records: Vec<Archived>) -> Shard {
     let operation =
         |records, publish_as| Operation::from(ImportRecords { room: ROOM, records, publish_as, max_shard_bytes: 0 });
     let mut shard = Shard::new();
@@ -61,7 +61,7 @@ fn comparable(shard: &Shard) -> Vec<Archived> {
             item.due = item.due.filter(|due| due.0 > shard.now);
         }
         if let Archived::Stream(_, stream) = record {
-            (stream.content, stream.timer) = Default::default();
+            (stream.content, stream.timer, stream.shift) = Default::default();
         }
         !matches!(record, Archived::Room(_) | Archived::Version(..))
     });

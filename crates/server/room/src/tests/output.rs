@@ -29,7 +29,7 @@ fn submit() -> Operation {
     })
 }
 
-fn append(path: &str, data: &'static str, writer: Option<JobAttempt>) -> AppendToStream {
+pub(super) fn append(path: &str, data: &'static str, writer: Option<JobAttempt>) -> AppendToStream {
     let (path, content_type, data) = (path.parse().unwrap(), "text/plain".into(), data.into());
     AppendToStream { room: ROOM, path, content_type, data, writer, restart: false, if_end: None, ttl_ms: None }
 }
@@ -43,11 +43,11 @@ fn cancel_job(item: u64, forget: bool) -> Operation {
     CancelJob { room: ROOM, job: id(item), if_sender: None, forget }.into()
 }
 
-fn view(shard: &Shard) -> Option<StreamView<'_>> {
+pub(super) fn view(shard: &Shard) -> Option<StreamView<'_>> {
     StreamView::open(&shard.tables, SHARD, ROOM, &"a".parse().unwrap()).unwrap()
 }
 
-fn leftovers(shard: &Shard) -> usize {
+pub(super) fn leftovers(shard: &Shard) -> usize {
     let is_output =
         |key: &&Vec<u8>| key[2] == 2 && Keys::new(SHARD).split_room_data_key(key).unwrap().0 > Tag::OutputSizes as u8;
     shard.tables.dump().keys().filter(is_output).count()

@@ -10,8 +10,8 @@ use crate::operation::{CreateRoom, DeleteRoom};
 use crate::{ClockOutOfRange, DeliveryResult, Jump, Operation, Outcome, Refusal, TableError, read};
 
 /// A time in 2027, and the number to which counters jump at that time.
-const NOW: u64 = 1_800_000_000_000;
-const JUMPED: u64 = NOW * 1_000;
+pub(super) const NOW: u64 = 1_800_000_000_000;
+pub(super) const JUMPED: u64 = NOW * 1_000;
 
 fn new_room(shard: &mut Shard, name: &str) -> (RoomUid, u64) {
     let Outcome::RoomCreated { room, revision } = shard.run(create_room(name)) else { panic!("no room") };
@@ -27,7 +27,7 @@ fn put_if_unchanged(since: u64) -> Operation {
     with_entry_condition(prefix_unchanged_condition("stock/", since), put_entry("order", "1"))
 }
 
-fn restore(backup: &Shard, now: u64) -> Shard {
+pub(super) fn restore(backup: &Shard, now: u64) -> Shard {
     let mut shard = Shard { tables: backup.tables.clone(), ..Shard::new() };
     let store = |writes| {
         shard.tables.write(writes);

@@ -77,7 +77,7 @@ impl OutputFeed {
         if let IfMissing::WaitFor(job) = &follow.if_missing {
             listening.push(at.join(Channel::of_job(job), wake));
         }
-        OutputFeed::open(at, listening, Source::Stream(Reader { follow, after, attempt: None }))
+        OutputFeed::open(at, listening, Source::Stream(Reader { follow, after, attempt: None, shifted_bytes: 0 }))
     }
 
     pub fn of_job(at: SubscriptionContext, id: JobId, wake: &Arc<Notify>) -> Result<Self, Fault> {
@@ -149,6 +149,8 @@ struct Reader {
     after: Revision,
     /// The attempt in the last piece, once this feed has sent one.
     attempt: Option<u32>,
+    /// The stream's shift at the last read. This reader has seen no lost append, so its offset moves along.
+    shifted_bytes: u64,
 }
 
 impl Reader {
@@ -157,12 +159,13 @@ impl Reader {
         let is_replaced = is_resumed && view.stream.content > self.after;
         let offset = match self.attempt {
             _ if is_replaced => view.stream.start,
-            Some(_) => self.follow.offset,
+            Some(_) => self.follow.offset + view.stream.shifted_bytes() - self.shifted_bytes,
             None if is_resumed => streams::offset_after(view, self.after)?,
             None => streams::check_offset(view, self.follow.offset).map(|()| self.follow.offset)?,
         };
         let Reading { mut piece, more_after } = streams::read(view, offset)?;
         piece.restarted |= is_replaced;
+        self.shifted_bytes = view.stream.shifted_bytes();
         (self.follow.offset, self.after) = (piece.next_offset, more_after.unwrap_or(now));
         let is_last = piece.state() != v1::StreamState::Open;
         let is_news = self.attempt.replace(piece.attempt) != Some(piece.attempt)
