@@ -25,7 +25,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
         let rooms = stream::iter(create_rooms(&client, "idle", 0..count).await?);
         rooms.map(create).buffer_unordered(PREPARING).map_ok(drop).try_collect::<()>().await?;
         let began = Instant::now();
-        client.call(GetPoolRequest { name: name.clone(), rooms: String::new() }).await?;
+        client.call(GetPoolRequest { name: name.clone(), ..Default::default() }).await?;
         rows.push(Row::new("first use of a pool", &config, began.elapsed().as_secs_f64(), "s"));
 
         let _worker = client.stream(ConsumePoolRequest { name, ..Default::default() }).await?;

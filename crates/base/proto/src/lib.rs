@@ -19,6 +19,7 @@ pub mod received;
 pub mod resource;
 pub mod status;
 pub mod time;
+pub mod unreachable;
 pub mod wire;
 
 #[cfg(test)]

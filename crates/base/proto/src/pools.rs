@@ -9,7 +9,7 @@ const LISTED_ROOMS: usize = 20;
 
 impl GetPoolResponse {
     pub fn of_room(backlog: PoolBacklog) -> GetPoolResponse {
-        GetPoolResponse { total: Some(backlog.clone()), room_count: 1, rooms: vec![backlog] }
+        GetPoolResponse { total: Some(backlog.clone()), room_count: 1, rooms: vec![backlog], unreachable: Vec::new() }
     }
 
     pub fn include(&mut self, part: GetPoolResponse) {

@@ -3,7 +3,7 @@
 //! Hints are not persisted and may be stale. A caller that follows a stale hint is redirected by the host it reaches,
 //! so routing works without the metadata group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_proto::internal::v1 as wire;
 use conclave_types::{FeatureLevel, ReplicaId, ShardId};
@@ -25,6 +25,8 @@ pub struct LeaderHint {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeaderHints {
     shards: BTreeMap<ShardId, LeaderHint>,
+    /// The shards that a connected host leads now. A hint stays when its leader is gone.
+    led: BTreeSet<ShardId>,
     /// The highest feature level that each host supports, keyed by the host's address.
     levels: BTreeMap<String, FeatureLevel>,
     generation: u64,
@@ -45,6 +47,17 @@ impl LeaderHints {
 
     pub fn get(&self, shard: ShardId) -> Option<&LeaderHint> {
         self.shards.get(&shard)
+    }
+
+    /// True if a connected host reports that it leads the shard.
+    pub fn is_led(&self, shard: ShardId) -> bool {
+        self.led.contains(&shard)
+    }
+
+    /// Takes the present reports of all connected hosts. Returns true if that changes which shards are led.
+    pub(crate) fn record_led<'a>(&mut self, reports: impl Iterator<Item = &'a LeaderHint>) -> bool {
+        let led = reports.map(|hint| hint.shard).collect();
+        std::mem::replace(&mut self.led, led) != self.led
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &LeaderHint> {
@@ -80,6 +93,7 @@ impl FromIterator<LeaderHint> for LeaderHints {
     fn from_iter<I: IntoIterator<Item = LeaderHint>>(hints: I) -> Self {
         let mut all = LeaderHints::default();
         all.merge(hints);
+        all.led = all.shards.keys().copied().collect();
         all
     }
 }

@@ -4,12 +4,14 @@
 //! shard's last room, it returns a token that points to the next shard. The gateway queries one shard first, and then as
 //! many shards at once as the page is likely to need. It joins their answers in the order of the shards.
 //! If the project has few rooms for each shard, a [`survey`] finds the shards to skip.
+//! A shard that is [down](crate::outages) fails the call, unless the caller accepts a page that names it instead.
 
 mod survey;
 
 use conclave_proto::page::RoomsPage;
-use conclave_proto::status::ApiError;
-use conclave_proto::v1::{ListRoomsRequest, ListRoomsResponse};
+use conclave_proto::status::{ApiError, reason_of};
+use conclave_proto::unreachable;
+use conclave_proto::v1::{ErrorReason, ListRoomsRequest, ListRoomsResponse};
 use conclave_types::ShardId;
 use conclave_types::limits::{DEFAULT_PAGE_SIZE, MAX_PAGE_BYTES, MAX_PAGE_SIZE};
 use futures::future::join_all;
@@ -41,7 +43,7 @@ pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsRespon
     request.check_filters()?;
     let map = call.core.router.map().ok_or_else(ApiError::no_leader)?;
     let shards = map.shards.len() as u16;
-    let mut page = ListRoomsResponse { rooms: Vec::new(), next_page_token: request.page_token.clone() };
+    let mut page = ListRoomsResponse { next_page_token: request.page_token.clone(), ..Default::default() };
     let (page_size, mut bytes, mut asked) = (page_size as usize, 0, 0);
     let mut empty = None;
     while asked < SHARDS_PER_PAGE {
@@ -58,7 +60,7 @@ pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsRespon
         let later = (first + 1..shards).filter(|shard| !is_empty(*shard)).map(start_of);
         let tokens: Vec<_> = [page.next_page_token.clone()].into_iter().chain(later).take(width).collect();
         let wanted = page_size - page.rooms.len();
-        let parts = join_all(tokens.iter().map(|token| list_shard(call, &request, token, wanted))).await;
+        let parts = join_all(tokens.iter().map(|token| list_shard(call, &request, token, wanted, shards))).await;
         for (token, part) in tokens.iter().zip(parts) {
             if *token != page.next_page_token {
                 // The previous shard has more rooms than one answer could hold or examine.
@@ -76,6 +78,7 @@ pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsRespon
                 return Ok(page);
             }
             page.rooms.extend(part.rooms);
+            page.unreachable.extend(part.unreachable);
             page.next_page_token = match part.next_page_token.parse() {
                 Ok(RoomsPage { shard, after: None }) => {
                     (shard.0..shards).find(|shard| !is_empty(*shard)).map(start_of).unwrap_or_default()
@@ -111,9 +114,23 @@ async fn list_shard(
     request: &ListRoomsRequest,
     token: &str,
     wanted: usize,
+    shard_count: u16,
 ) -> Result<ListRoomsResponse, Status> {
     let shard = RoomsPage::from_page_token(token)?.shard;
     let request = ListRoomsRequest { page_size: wanted as u32, page_token: token.to_owned(), ..request.clone() };
-    let answer = call.forward_read_of_project(shard, framed(&request)).await?;
+    let answer = tokio::select! {
+        biased;
+        () = call.core.outages.wait_until_down(shard), if request.return_partial_success => {
+            let next = Some(shard.0 + 1).filter(|next| *next < shard_count);
+            let next_page_token = next.map(start_of).unwrap_or_default();
+            let unreachable = unreachable::names([shard.0]);
+            return Ok(ListRoomsResponse { rooms: Vec::new(), next_page_token, unreachable });
+        }
+        answer = call.forward_read_of_project(shard, framed(&request)) => answer,
+    };
+    let answer = answer.map_err(|status| match reason_of(&status) {
+        Some(ErrorReason::NoLeader | ErrorReason::NotLeader) => call.core.outages.refusal().into(),
+        _ => status,
+    })?;
     Ok(ListRoomsResponse::decode(answer.message()).map_err(|_| ApiError::internal("list rooms"))?)
 }

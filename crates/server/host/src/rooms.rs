@@ -105,6 +105,7 @@ pub async fn list_rooms(
     Ok(v1::ListRoomsResponse {
         rooms: listed.resources,
         next_page_token: next.map(|page| page.to_string()).unwrap_or_default(),
+        unreachable: Vec::new(),
     })
 }
 

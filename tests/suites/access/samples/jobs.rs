@@ -31,6 +31,7 @@ pub async fn samples(client: &Client, room: &str) -> Result<Vec<Sample>> {
         sample(request!(FollowStreamRequest { name: stream })),
         sample(request!(ListStreamsRequest { parent: room })).needing(Scope::StreamsRead),
         sample(request!(ConsumePoolRequest { name: "pools/q", rooms: rooms })).not_needing_existing_room(),
-        sample(GetPoolRequest { name: "pools/q".into(), rooms: rooms.into() }).not_needing_existing_room(),
+        sample(GetPoolRequest { name: "pools/q".into(), rooms: rooms.into(), ..Default::default() })
+            .not_needing_existing_room(),
     ])
 }

@@ -51,7 +51,7 @@ impl RoomService for Service {
             _ if shard < 3 => (shard + 1).to_string(),
             _ => String::new(),
         };
-        Ok(Response::new(v1::ListRoomsResponse { rooms: rooms.collect(), next_page_token }))
+        Ok(Response::new(v1::ListRoomsResponse { rooms: rooms.collect(), next_page_token, ..Default::default() }))
     }
 
     async fn update_room(&self, _: Request<v1::UpdateRoomRequest>) -> Result<Response<v1::UpdateRoomResponse>, Status> {

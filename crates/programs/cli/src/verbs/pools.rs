@@ -6,23 +6,28 @@ use serde_json::{Value, json};
 
 use super::access_output::{self, object};
 use super::print;
+use super::rooms::check_whole;
 use crate::flags::{ClientFlags, Output, PoolsCommand};
 
 const COLUMNS: [&str; 5] = ["room", "ready", "leased", "blocked", "oldest_seconds"];
 
 pub async fn run(flags: &ClientFlags, PoolsCommand::Get { queue, rooms }: PoolsCommand) -> Result<()> {
-    let request = v1::GetPoolRequest { name: format!("pools/{queue}"), rooms: rooms.unwrap_or_default() };
+    let (name, rooms) = (format!("pools/{queue}"), rooms.unwrap_or_default());
+    let request = v1::GetPoolRequest { name, rooms, return_partial_success: true };
     let pool = flags.connect().await?.call(request).await?;
     let total =
         record(&v1::PoolBacklog { room: format!("(all {})", pool.room_count), ..pool.total.unwrap_or_default() });
     let rooms = pool.rooms.iter().map(record);
     if flags.output == Output::Table {
-        return access_output::list(flags.output, &COLUMNS, [total].into_iter().chain(rooms));
+        access_output::list(flags.output, &COLUMNS, [total].into_iter().chain(rooms))?;
+        return check_whole(&pool.unreachable);
     }
     let mut document = object(&COLUMNS[1..], total[1..].to_vec());
     document["room_count"] = json!(pool.room_count);
     document["rooms"] = rooms.map(|room| object(&COLUMNS, room)).collect();
-    print::text(&print::document(&document)?)
+    document["unreachable"] = json!(pool.unreachable);
+    print::text(&print::document(&document)?)?;
+    check_whole(&pool.unreachable)
 }
 
 fn record(backlog: &v1::PoolBacklog) -> Vec<Value> {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
-use conclave_proto::v1;
+use conclave_proto::{unreachable, v1};
 use conclave_types::RoomName;
 use conclave_types::limits::{DEFAULT_MAX_LOG_BYTES, DEFAULT_MAX_MESSAGES};
 use serde_json::{Value, json};
@@ -26,7 +26,9 @@ pub async fn run(client: &Client, output: Output, command: RoomsCommand) -> Resu
             let (name_prefix, name_contains) = (prefix.unwrap_or_default(), contains.unwrap_or_default());
             let request =
                 v1::ListRoomsRequest { page_size, name_prefix, name_contains, annotations, ..Default::default() };
-            list(client, request).await?
+            let listed = list(client, request).await?;
+            print::records(output, &COLUMNS, &listed.rooms.iter().map(record).collect::<Vec<_>>())?;
+            return check_whole(&listed.unreachable);
         }
         RoomsCommand::Summary { problems } => return summarize(client, output, problems).await,
         RoomsCommand::Update { room, labels, retention, etag } => {
@@ -53,16 +55,29 @@ async fn create(client: &Client, room: &RoomName, labels: Labels) -> Result<v1::
     client.create_room(request).await?.room.context("the answer has no room")
 }
 
-async fn list(client: &Client, mut request: v1::ListRoomsRequest) -> Result<Vec<v1::Room>> {
-    let mut rooms = Vec::new();
+/// Joins all pages. The caller must pass the result's `unreachable` to [`check_whole`].
+async fn list(client: &Client, mut request: v1::ListRoomsRequest) -> Result<v1::ListRoomsResponse> {
+    request.return_partial_success = true;
+    let mut all = v1::ListRoomsResponse::default();
     loop {
         let page = client.list_rooms(request.clone()).await?;
-        rooms.extend(page.rooms);
+        all.rooms.extend(page.rooms);
+        all.unreachable.extend(page.unreachable);
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() {
-            return Ok(rooms);
+            return Ok(all);
         }
     }
+}
+
+/// Fails a command after it has printed a partial answer, so that no script takes that for the whole.
+pub fn check_whole(shards: &[String]) -> Result<()> {
+    ensure!(
+        shards.is_empty(),
+        "the output lacks the rooms of {}, which no replica leads: see `conclave status`",
+        unreachable::describe(shards)
+    );
+    Ok(())
 }
 
 async fn summarize(client: &Client, output: Output, problems_only: bool) -> Result<()> {
@@ -74,7 +89,8 @@ async fn summarize(client: &Client, output: Output, problems_only: bool) -> Resu
         }
     };
     let mut rows = Vec::new();
-    for room in list(client, v1::ListRoomsRequest { with_summary: true, problems_only, ..Default::default() }).await? {
+    let listed = list(client, v1::ListRoomsRequest { with_summary: true, problems_only, ..Default::default() }).await?;
+    for room in listed.rooms {
         let summary = room.summary.context("the answer has no summary")?;
         rows.push(vec![
             json!(room.name.trim_start_matches("rooms/")),
@@ -84,7 +100,8 @@ async fn summarize(client: &Client, output: Output, problems_only: bool) -> Resu
             summary.problems.iter().map(problem).collect(),
         ]);
     }
-    print::records(output, &["name", "bytes", "participants", "last_activity", "problems"], &rows)
+    print::records(output, &["name", "bytes", "participants", "last_activity", "problems"], &rows)?;
+    check_whole(&listed.unreachable)
 }
 
 /// Updates a room, replacing only the fields whose flags were given.

@@ -80,6 +80,18 @@ async fn restored_table_and_leaders_are_loaded_at_a_lower_equal_or_higher_revisi
 }
 
 #[tokio::test(start_paused = true)]
+async fn shard_is_led_only_while_a_connected_host_reports_it() {
+    let table = table(9, "kept");
+    let hosts = cluster(&table);
+    let client = hosts.client(&[1, 2, 3]);
+    for (role, is_led) in [(Role::Follower, false), (Role::Leader(20), true), (Role::Hung, false)] {
+        hosts.start(3, role, &table);
+        settled(&client).await;
+        assert_eq!(client.leaders().borrow().is_led(ShardId(0)), is_led);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn lagging_hosts_never_take_the_table_back() {
     let hosts = cluster(&table(9, "revoked"));
     let client = hosts.client(&[1, 2, 3]);

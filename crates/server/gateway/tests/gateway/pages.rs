@@ -29,7 +29,12 @@ async fn list_rooms_returns_two_pages_if_two_shards_together_exceed_the_message_
             let annotations = BTreeMap::from([("text".to_owned(), "x".repeat(MORE_THAN_HALF))]);
             let room = Room { name: format!("rooms/{shard}"), annotations, ..Default::default() };
             let next = shard.parse().map_or(1, |shard: u16| shard + 1);
-            call.send(&ListRoomsResponse { rooms: vec![room], next_page_token: next.to_string() }).await;
+            call.send(&ListRoomsResponse {
+                rooms: vec![room],
+                next_page_token: next.to_string(),
+                ..Default::default()
+            })
+            .await;
             call.end(Status::ok("")).await;
         }
         let page = await_with_timeout(listing).await.unwrap().unwrap().into_inner();
@@ -56,7 +61,7 @@ async fn list_rooms_asks_shards_concurrently_and_passes_the_filter_on() {
             let shard: u16 = request.page_token.parse().unwrap_or(0);
             let rooms = ["team"].map(|name| Room { name: format!("rooms/{name}-{shard}"), ..Default::default() });
             let next_page_token = if shard < 3 { (shard + 1).to_string() } else { String::new() };
-            call.send(&ListRoomsResponse { rooms: rooms.into(), next_page_token }).await;
+            call.send(&ListRoomsResponse { rooms: rooms.into(), next_page_token, ..Default::default() }).await;
             call.end(Status::ok("")).await;
         }
     }
