@@ -4,6 +4,7 @@
 //! tell the cluster ─► lock ─► snapshot ─► new parts and index ─► sync ─► manifest ─► record the success
 //! ```
 //! A failure leaves only parts without a manifest, which the next backup reuses and a prune deletes.
+//! A backup that lacks a group is *partial*, and is not recorded as a success.
 
 mod copy;
 mod predecessor;
@@ -17,6 +18,7 @@ use conclave_objects::Objects;
 use conclave_types::FeatureLevel;
 use conclave_types::system::{EFFECTS_PURPOSE, LAST_BACKUP_KEY, RUNNING_BACKUPS_PREFIX, SUCCESSOR_KEY};
 use futures::future::LocalBoxFuture;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::lock::{LIFETIME_MS, Lock, RENEW_EVERY};
@@ -31,6 +33,13 @@ use predecessor::Predecessor;
 const BACKUP_LEVEL: FeatureLevel = FeatureLevel(3);
 /// Number of snapshots after which a backup gives up on hosts that keep failing.
 const MAX_ATTEMPTS: u32 = 10;
+/// The default of [`Creation::patience`].
+pub const LEADER_PATIENCE: Duration = Duration::from_secs(60);
+/// Time to wait for the room that records backups, if its shard may be down.
+const RECORD_WITHIN: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The remedy that goes with a new partial backup.
+pub const AFTER_PARTIAL: &str = "see `conclave status`, and take another backup once all groups serve";
 
 /// The inputs of one backup.
 pub struct Creation {
@@ -47,6 +56,8 @@ pub struct Creation {
     pub accepts_missing_objects: bool,
     /// The parts that are read, and repaired if need be, before the backup counts as good.
     pub verified: Option<Share>,
+    /// Time to wait until every group has a leader. Afterwards the backup is partial.
+    pub patience: Duration,
     pub stop: CancellationToken,
 }
 
@@ -58,28 +69,36 @@ pub async fn allow_succession(edge: &Edge, cluster: conclave_types::ClusterUuid)
 }
 
 impl Creation {
+    /// Also succeeds with a partial backup: see [`Manifest::check_whole`].
     pub fn run(&self) -> LocalBoxFuture<'_, Result<Manifest>> {
         Box::pin(async move {
             check_level(self.table.feature_level)?;
             ensure!(self.table.feature_level >= BACKUP_LEVEL, "backups need feature level 3: upgrade all hosts first");
             let room = self.edge.cluster_room(EFFECTS_PURPOSE);
             let running = format!("{RUNNING_BACKUPS_PREFIX}{:016x}", getrandom::u64()?);
-            Box::pin(announce(&room, &running)).await.context("the cluster cannot record that a backup runs")?;
+            let is_announced = matches!(timeout(RECORD_WITHIN, Box::pin(announce(&room, &running))).await, Ok(Ok(())));
+            if !is_announced {
+                note("notice: the cluster cannot record that a backup runs; going on");
+            }
             let result = tokio::select! {
                 result = Box::pin(self.write_under_lock(&room)) => result,
-                never = Box::pin(keep_announcing(&room, &running)) => match never {},
+                never = Box::pin(keep_announcing(&room, &running, is_announced)) => match never {},
             };
             let mut transaction = Transaction::default();
             transaction.delete(&running);
             if let Ok(backup) = &result {
-                transaction.put(LAST_BACKUP_KEY, &backup.time_ms);
                 transaction.delete(SUCCESSOR_KEY);
+                if !backup.is_partial() {
+                    transaction.put(LAST_BACKUP_KEY, &backup.time_ms);
+                    let unrecorded =
+                        || format!("backup {} is complete, but the cluster did not record it", backup.id());
+                    Box::pin(transaction.commit(&room)).await.with_context(unrecorded)?;
+                    return result;
+                }
             }
-            let recorded = Box::pin(transaction.commit(&room)).await;
-            let backup = result.context("no backup was made")?;
-            recorded
-                .with_context(|| format!("backup {} is complete, but the cluster did not record it", backup.id()))?;
-            Ok(backup)
+            // If this fails, the announcement expires by itself.
+            let _ = timeout(RECORD_WITHIN, Box::pin(transaction.commit(&room))).await;
+            result.context("no backup was made")
         })
     }
 
@@ -149,10 +168,11 @@ async fn announce(room: &Room, key: &str) -> Result<()> {
     Ok(transaction.commit(room).await.map(drop)?)
 }
 
-async fn keep_announcing(room: &Room, key: &str) -> std::convert::Infallible {
+async fn keep_announcing(room: &Room, key: &str, mut is_announced: bool) -> std::convert::Infallible {
     loop {
-        tokio::time::sleep(RENEW_EVERY).await;
-        // If an object is deleted because this keeps failing, the backup notices that it is missing.
-        let _ = announce(room, key).await;
+        tokio::time::sleep(if is_announced { RENEW_EVERY } else { RETRY_PAUSE }).await;
+        // Workers delete no object while they cannot read this room. If one is deleted all the same, the backup notices
+        // that it is missing.
+        is_announced = announce(room, key).await.is_ok();
     }
 }

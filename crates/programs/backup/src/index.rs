@@ -91,5 +91,6 @@ impl Index {
 
 pub fn no_such_room(backup: &Manifest, project: &str, name: &str) -> anyhow::Error {
     let id = backup.id();
-    anyhow::anyhow!("backup {id} has no room {name} in project {project}: see `conclave backup list --backup {id}`")
+    let hint = backup.partial_notice().unwrap_or_else(|| format!("see `conclave backup list --backup {id}`"));
+    anyhow::anyhow!("backup {id} has no room {name} in project {project}: {hint}")
 }

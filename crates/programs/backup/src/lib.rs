@@ -25,7 +25,7 @@ mod snapshot;
 mod store;
 mod tables;
 
-pub use manifest::{Manifest, SavedRoom, is_id};
+pub use manifest::{Manifest, SavedRoom, choose_id, is_id};
 pub use repository::Repository;
 pub use seal::Key;
 pub use store::{DEFAULT_PATIENCE, Location};

@@ -1,13 +1,17 @@
 //! Defines the JSON that describes a backup: its manifest, and the entries of its index.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use conclave_cluster::{ClusterTable, ClusterToken};
 use conclave_proto::time::timestamp;
+use conclave_proto::unreachable;
 use conclave_types::system::ROOM_PREFIX;
 use conclave_types::{FeatureLevel, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::Key;
+
+/// Ends the id of a partial backup. Version 0.4.0 ignores such an id, and so cannot take the backup for a whole one.
+const PARTIAL: &str = "-partial";
 
 /// The file that makes a backup exist. It is written last.
 #[derive(Default, Serialize, Deserialize)]
@@ -33,6 +37,12 @@ pub struct Manifest {
     /// A spare for each of those parts. Empty before version 0.4.0, when the manifest had no spare either.
     #[serde(default)]
     pub(crate) spare_index: Vec<String>,
+    /// The shards that had no leader, and of which the backup has nothing.
+    #[serde(default)]
+    pub(crate) missing_shards: Vec<u16>,
+    /// True if the metadata group had no leader, so that the table may be outdated.
+    #[serde(default)]
+    pub(crate) is_table_unconfirmed: bool,
 }
 
 /// One element of a backup. The entries of a shard are adjacent, and its records are in key order.
@@ -84,7 +94,33 @@ pub struct SavedRoom {
 
 impl Manifest {
     pub fn id(&self) -> String {
-        id_at(self.time_ms)
+        id_at(self.time_ms) + if self.is_partial() { PARTIAL } else { "" }
+    }
+
+    pub fn is_partial(&self) -> bool {
+        self.is_table_unconfirmed || !self.missing_shards.is_empty()
+    }
+
+    /// Names what a partial backup lacks, as `Backup.unreachable` does.
+    pub fn unreachable(&self) -> Vec<String> {
+        let mut names = unreachable::names(self.missing_shards.iter().copied());
+        names.extend(self.is_table_unconfirmed.then(|| "metadata".to_owned()));
+        names
+    }
+
+    /// Returns a sentence that says what the backup lacks, if it is partial.
+    pub fn partial_notice(&self) -> Option<String> {
+        let shards = unreachable::describe(&unreachable::names(self.missing_shards.iter().copied()));
+        let rooms = (!shards.is_empty())
+            .then(|| format!("lacks the rooms of {shards}, with the databases, settings and jobs stored there"));
+        let table = self.is_table_unconfirmed.then(|| "may lack the latest projects, keys and revocations".to_owned());
+        let lacks = Vec::from_iter(rooms.into_iter().chain(table)).join(", and ");
+        self.is_partial().then(|| format!("backup {} is partial: it {lacks}", self.id()))
+    }
+
+    /// Fails if the backup is partial.
+    pub fn check_whole(&self, remedy: &str) -> Result<()> {
+        self.partial_notice().map_or(Ok(()), |notice| Err(anyhow!("{notice}; {remedy}")))
     }
 
     /// Fails unless the backup's keys and secrets work with `token`.
@@ -164,7 +200,20 @@ pub fn id_at(time_ms: u64) -> String {
     format!("{}-{:03}", seconds.replace(['-', ':', 'Z'], "").replace('T', "-"), time_ms % 1_000)
 }
 
+pub fn is_partial_id(id: &str) -> bool {
+    id.ends_with(PARTIAL)
+}
+
+/// Picks `wanted` from sorted ids. `latest` is the newest whole backup, and a partial one only if none is whole.
+pub fn choose_id<'a>(ids: &'a [String], wanted: &str) -> Option<&'a String> {
+    match wanted {
+        "latest" => ids.iter().rfind(|id| !is_partial_id(id)).or(ids.last()),
+        _ => ids.iter().find(|id| *id == wanted),
+    }
+}
+
 pub fn is_id(text: &str) -> bool {
+    let text = text.strip_suffix(PARTIAL).unwrap_or(text);
     text.split('-').map(str::len).eq([8, 6, 3]) && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-')
 }
 
@@ -175,4 +224,25 @@ pub fn is_part_id(text: &str) -> bool {
 /// Returns a number that stands for a part's id where a rare collision does no harm.
 pub fn short_id(id: &str) -> u64 {
     xxhash_rust::xxh3::xxh3_64(id.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn latest_is_a_partial_backup_only_if_none_is_whole() {
+        let backups = [
+            Manifest { time_ms: 1, ..Default::default() },
+            Manifest { time_ms: 2, missing_shards: vec![3], ..Default::default() },
+            Manifest { time_ms: 3, is_table_unconfirmed: true, ..Default::default() },
+        ];
+        assert_eq!(backups.each_ref().map(|backup| backup.check_whole("").is_ok()), [true, false, false]);
+        assert_eq!(backups.each_ref().map(|backup| backup.unreachable().concat()), ["", "shards/3", "metadata"]);
+        let ids = backups.map(|backup| backup.id());
+        assert!(ids.is_sorted() && ids.iter().all(|id| is_id(id)), "{ids:?}");
+        assert_eq!(choose_id(&ids, "latest"), Some(&ids[0]));
+        assert_eq!(choose_id(&ids[1..], "latest"), Some(&ids[2]));
+        assert_eq!(choose_id(&ids, "19700101-000000-002-partial"), Some(&ids[1]));
+    }
 }

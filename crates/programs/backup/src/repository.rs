@@ -18,7 +18,8 @@ use futures::{StreamExt, TryStreamExt};
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 
-use crate::manifest::{Entry, Part, is_id, is_part_id};
+use crate::manifest::{Entry, Part, choose_id, is_id, is_part_id};
+use crate::progress::note;
 use crate::seal::MAX_CONTENT_BYTES;
 use crate::store::Store;
 use crate::{Key, Location, Manifest, SavedRoom};
@@ -85,10 +86,15 @@ impl Repository {
         self.key.encrypts()
     }
 
-    /// Returns the backup with this id, or the newest for `latest`.
+    /// Returns the backup with this id, or the newest whole one for `latest`.
     pub async fn find(&self, id: &str) -> Result<Manifest> {
-        let found = self.ids().await?.into_iter().rfind(|known| known == id || id == "latest");
-        self.manifest(&found.with_context(|| format!("there is no backup {id:?}: see `conclave backup list`"))?).await
+        let ids = self.ids().await?;
+        let found =
+            choose_id(&ids, id).with_context(|| format!("there is no backup {id:?}: see `conclave backup list`"))?;
+        if let Some(newest) = ids.last().filter(|newest| id == "latest" && *newest != found) {
+            note(&format!("notice: using backup {found}, because the newer backup {newest} is partial"));
+        }
+        self.manifest(found).await
     }
 
     /// Reads the manifest for one of the [`Repository::ids`].

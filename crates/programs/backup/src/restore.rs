@@ -33,12 +33,14 @@ pub use scratch::{Scratch, Stage};
 use selection::Selection;
 
 const NEEDS_OBJECTS: &str = "the backup has files in an object store: give --object-store";
+/// The remedy for a restore from a partial backup.
+pub const ACCEPT_PARTIAL: &str = "use a whole backup, or restore with `--accept-losses`";
 
 pub struct Restore {
     pub backup: Manifest,
     /// The object store for the files of the new cluster.
     pub objects: Option<Objects>,
-    /// True to go on without the rooms and files whose parts are damaged.
+    /// True to go on without the rooms and files whose parts are damaged, and to use a partial backup.
     pub accepts_losses: bool,
     repository: Repository,
     /// `None` for the whole cluster.
@@ -84,6 +86,9 @@ impl Restore {
         scratch: &'a mut Scratch,
     ) -> LocalBoxFuture<'a, Result<Vec<Loss>>> {
         Box::pin(async move {
+            if !self.accepts_losses {
+                self.backup.check_whole(ACCEPT_PARTIAL)?;
+            }
             if scratch.stage() != Stage::New {
                 note(&format!("going on after {} MiB", scratch.journal.done_bytes >> 20));
             }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use conclave_backup::create::Creation;
+use conclave_backup::create::{AFTER_PARTIAL, Creation, LEADER_PATIENCE};
 use conclave_backup::restore::{Restore, find_room};
 use conclave_backup::verify::Share;
 use conclave_backup::{DEFAULT_PATIENCE, Manifest, Repository, SavedRoom};
@@ -77,7 +77,7 @@ impl Backups {
 
     async fn find(&self, field: &str, name: &str) -> Answer<Manifest> {
         let id = name.strip_prefix("backups/").ok_or_else(|| invalid(field, "must be backups/{id}"))?;
-        let found = self.ids().await?.into_iter().rfind(|known| known == id || id == "latest");
+        let found = conclave_backup::choose_id(&self.ids().await?, id).cloned();
         let id =
             found.ok_or_else(|| error(ErrorReason::RecordNotFound, "there is no such backup: list the backups"))?;
         self.repository.manifest(&id).await.map_err(unreadable)
@@ -86,9 +86,21 @@ impl Backups {
     async fn describe(&self, id: &str, damaged: &[String]) -> v1::Backup {
         let name = format!("backups/{id}");
         match self.repository.manifest(id).await {
-            Ok(Manifest { time_ms, rooms, size_bytes, written_bytes, missing_objects, .. }) => {
-                let problem = if damaged.iter().any(|other| other == id) { FAILED_CHECK.into() } else { String::new() };
-                v1::Backup { name, time: time(time_ms), rooms, size_bytes, written_bytes, missing_objects, problem }
+            Ok(backup) => {
+                let Manifest { time_ms, rooms, size_bytes, written_bytes, missing_objects, .. } = backup;
+                let failed = damaged.iter().any(|other| other == id).then(|| FAILED_CHECK.to_owned());
+                let problem = Vec::from_iter(backup.partial_notice().into_iter().chain(failed)).join("; ");
+                let unreachable = backup.unreachable();
+                v1::Backup {
+                    name,
+                    time: time(time_ms),
+                    rooms,
+                    size_bytes,
+                    written_bytes,
+                    missing_objects,
+                    problem,
+                    unreachable,
+                }
             }
             Err(problem) => v1::Backup { name, problem: format!("{problem:#}"), ..Default::default() },
         }
@@ -134,7 +146,7 @@ pub async fn list_rooms(
     let start = start.ok_or_else(|| invalid("page_token", PAGE_TOKEN_RULE))?;
     let backup = backups.find("parent", &request.parent).await?;
     let mut rooms = backups.repository.rooms_from(&backup, start);
-    let mut response = v1::ListBackupRoomsResponse::default();
+    let mut response = v1::ListBackupRoomsResponse { unreachable: backup.unreachable(), ..Default::default() };
     while let Some(((page, entry), room)) = rooms.try_next().await.map_err(unreadable)? {
         let SavedRoom { project, name, revision, .. } = room;
         if name.starts_with(ROOM_PREFIX) || !format!("{project}/{name}").contains(&request.name_contains) {
@@ -165,10 +177,14 @@ pub async fn start(
         is_full: false,
         accepts_missing_objects: false,
         verified: None,
+        patience: LEADER_PATIENCE,
         stop: CancellationToken::new(),
     });
-    let work: task::Work =
-        Box::new(|stop| Box::pin(async move { Creation { stop, ..*creation }.run().await.map(|_| Vec::new()) }));
+    let work: task::Work = Box::new(|stop| {
+        Box::pin(
+            async move { Creation { stop, ..*creation }.run().await?.check_whole(AFTER_PARTIAL).map(|()| Vec::new()) },
+        )
+    });
     Ok(v1::StartBackupResponse {
         task: Some(task::start(backups, &ctx, "Backup of the cluster".into(), None, work).await?),
     })
@@ -189,7 +205,7 @@ pub async fn verify(
             let checked = stop
                 .run_until_cancelled(conclave_backup::verify::run(&repository, &backup, Share::of_today(100)))
                 .await;
-            checked.context("interrupted")??.check(&backup).map(|()| Vec::new())
+            checked.context("interrupted")??.check(&backup).map(|()| Vec::from_iter(backup.partial_notice()))
         })
     });
     Ok(v1::VerifyBackupResponse { task: Some(task::start(backups, &ctx, description, Some(id), work).await?) })

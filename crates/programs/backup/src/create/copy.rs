@@ -44,8 +44,8 @@ pub async fn run(
     written: &Cell<u64>,
 ) -> Result<Manifest> {
     let time_ms = now_ms();
-    let hosts = snapshot::take(&creation.client, table).await?;
-    note(&format!("took a snapshot of {} shards", table.shard_count()));
+    let (hosts, missing) = snapshot::take(&creation.client, table, creation.patience).await?;
+    note(&format!("took a snapshot of {} shards", usize::from(table.shard_count()) - missing.shards.len()));
     let progress = Progress::new("read", predecessor.size_bytes);
     let copier = Copier { creation, progress, predecessor, written, next_read: Instant::now().into() };
     let (tx, rx) = mpsc::channel(0);
@@ -58,6 +58,8 @@ pub async fn run(
         written_bytes: written.get(),
         table: hex::encode(table.encode()),
         token_check: token_check(creation.client.cluster_token(), table),
+        missing_shards: missing.shards,
+        is_table_unconfirmed: missing.is_table_unconfirmed,
         ..contents
     })
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chrono::{Datelike, NaiveDate, Weekday};
 
-use crate::manifest::id_at;
+use crate::manifest::{id_at, is_partial_id};
 
 /// Keeps the newest backup, and each that any field keeps.
 #[derive(Default)]
@@ -21,8 +21,13 @@ pub struct Retention {
 type Period = fn(NaiveDate) -> Option<NaiveDate>;
 
 impl Retention {
-    /// `ids` must be sorted.
+    /// `ids` must be sorted. A partial backup ages like any other, but never takes the place of a whole one.
     pub(super) fn kept(&self, ids: &[String], now_ms: u64) -> BTreeSet<String> {
+        let whole: Vec<_> = ids.iter().filter(|id| !is_partial_id(id)).cloned().collect();
+        &self.kept_among(&whole, now_ms) | &self.kept_among(ids, now_ms)
+    }
+
+    fn kept_among(&self, ids: &[String], now_ms: u64) -> BTreeSet<String> {
         let oldest = id_at(now_ms.saturating_sub(self.within.as_millis().try_into().unwrap_or(u64::MAX)));
         // A backup from a clock that was ahead stays, but must not take the place of the real newest ones.
         let (past, future) = ids.split_at(ids.partition_point(|id| *id <= id_at(now_ms)));
@@ -63,6 +68,17 @@ mod tests {
         let expected = ["20261130-12", "20261227-12", "20261231-12", "20270103-12", "20270104-12", "20270105-12"];
         assert_eq!(kept(&retention, NOW_MS), expected);
         assert_eq!(kept(&retention, NOW_MS + 9_000 * HOUR_MS), expected);
+    }
+
+    #[test]
+    fn partial_backups_displace_no_whole_one_and_go_in_their_turn() {
+        let ids = ["20270101-01", "20270102-01", "20270102-02-partial", "20270103-01-partial", "20270104-01-partial"];
+        let ids = ids.map(String::from);
+        for retention in [Retention { last: 2, ..Default::default() }, Retention { daily: 2, ..Default::default() }] {
+            assert!(retention.kept(&ids, NOW_MS).iter().eq([0, 1, 3, 4].map(|at| &ids[at])));
+        }
+        let later = [&ids[..], &["20270105-01".to_owned()]].concat();
+        assert!(Retention::default().kept(&later, NOW_MS).iter().eq([&later[5]]));
     }
 
     #[test]

@@ -22,15 +22,15 @@ use crate::{Manifest, Repository};
 /// A backup's table with the revocations of later backups.
 pub struct Revoked {
     pub table: ClusterTable,
-    /// The newest readable later backup of the same cluster.
-    newest: Option<Manifest>,
+    /// The readable later backups of the same cluster, from the newest to the first that is whole.
+    newest: Vec<Manifest>,
 }
 
 impl Revoked {
     /// Takes each project's revocations from the newest backup that has the project: of the backup's own cluster, and of
     /// each that was restored from it. A project may have been deleted before the last backup.
     pub async fn find(repository: &Repository, backup: &Manifest) -> Result<Revoked> {
-        let mut revoked = Revoked { table: backup.table()?, newest: None };
+        let mut revoked = Revoked { table: backup.table()?, newest: Vec::new() };
         let (mut seen, mut source) = (BTreeSet::new(), backup.id());
         for id in repository.ids().await?.into_iter().rev().take_while(|id| *id != backup.id()) {
             let later = unless_damaged(repository.manifest(&id).await)?.map_err(anyhow::Error::from);
@@ -42,25 +42,28 @@ impl Revoked {
                 }
             };
             for project in &table.projects {
-                if revoked.table.shares_project(&table, project) && seen.insert((table.cluster, project.clone())) {
+                let life = (table.cluster, project.clone());
+                if revoked.table.shares_project(&table, project) && !seen.contains(&life) {
                     revoked.table.add_revocations_of(&table, project, Timestamp(later.time_ms));
-                    source = source.max(id.clone());
+                    // An earlier backup may know more than an unconfirmed table.
+                    seen.extend((!later.is_table_unconfirmed).then_some(life));
+                    source = source.max(if later.is_partial() { String::new() } else { id.clone() });
                 }
             }
-            if table.cluster == revoked.table.cluster {
-                revoked.newest.get_or_insert(later);
+            if table.cluster == revoked.table.cluster && revoked.newest.iter().all(Manifest::is_partial) {
+                revoked.newest.push(later);
             }
         }
         note(&format!("revocations are known up to backup {source}: repeat those that were made after its time"));
         Ok(revoked)
     }
 
-    /// Ends the room keys and invites in a restored store that have ended in the newest backup.
+    /// Ends the room keys and invites in a restored store that have ended in the newest backup with their room.
     pub(super) async fn end_room_keys(&self, repository: &Repository, tables: &Tables<'_>) -> Result<()> {
-        let Some(newest) = &self.newest else { return Ok(()) };
-        match unless_damaged(self.compare_room_keys(repository, newest, tables).await)? {
-            Ok(()) => {}
-            Err(damage) => note(&format!("notice: room keys that were revoked later may work again: {damage}")),
+        for later in self.newest.iter().rev() {
+            if let Err(damage) = unless_damaged(self.compare_room_keys(repository, later, tables).await)? {
+                note(&format!("notice: room keys that were revoked later may work again: {damage}"));
+            }
         }
         Ok(())
     }

@@ -59,7 +59,7 @@ pub struct RepositoryFlags {
 pub struct SourceFlags {
     #[command(flatten)]
     pub common: RepositoryFlags,
-    /// Id of the backup
+    /// Id of the backup; `latest` is the newest whole one
     #[arg(long, value_name = "ID", default_value = "latest")]
     pub backup: String,
 }
@@ -89,6 +89,9 @@ pub struct CreateArgs {
     /// Read this share of the backup before it counts as good, and repair what is damaged: 1 to 100
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     pub verify: Option<u8>,
+    /// Time to wait until every group has a leader; afterwards the command saves a partial backup, and fails
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_duration)]
+    pub wait: Duration,
     #[command(flatten)]
     pub operator: OperatorFlags,
 }
@@ -103,7 +106,7 @@ pub struct RestoreArgs {
     /// --initial-hosts restores, and the others wait until it runs
     #[arg(long)]
     pub if_needed: bool,
-    /// Restore all else if the backup has lost rooms or files
+    /// Restore all else if the backup is partial, or has lost rooms or files
     #[arg(long)]
     pub accept_losses: bool,
     #[command(flatten, next_help_heading = "Settings of the host, as for `conclave host`")]
@@ -174,7 +177,7 @@ pub struct VerifyArgs {
 
 #[derive(Debug, Args)]
 pub struct CopyFlags {
-    /// Restore all else if the backup has lost rooms or files
+    /// Restore all else if the backup is partial, or has lost rooms or files
     #[arg(long)]
     pub accept_losses: bool,
     /// File with the cluster token of the backup, if the running cluster has another

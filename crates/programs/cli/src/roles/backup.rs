@@ -11,7 +11,7 @@ use std::io::Read;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use conclave_backup::create::{Creation, allow_succession};
+use conclave_backup::create::{AFTER_PARTIAL, Creation, allow_succession};
 use conclave_backup::losses::Loss;
 use conclave_backup::prune::{Prune, Retention, Rule};
 use conclave_backup::verify::Share;
@@ -31,7 +31,8 @@ use crate::verbs::print;
 use connection::Connection;
 pub(super) use rooms::copy_room;
 
-const COLUMNS: [&str; 7] = ["id", "time", "cluster", "rooms", "size_bytes", "written_bytes", "missing_objects"];
+const COLUMNS: [&str; 8] =
+    ["id", "time", "cluster", "rooms", "size_bytes", "written_bytes", "missing_objects", "unreachable"];
 const MAX_KEY_FILE_BYTES: u64 = 4_096;
 
 pub async fn run(command: BackupCommand) -> Result<()> {
@@ -65,11 +66,13 @@ async fn create(arguments: &CreateArgs) -> Result<()> {
         bytes_per_second: arguments.mib_per_second << 20,
         is_full: arguments.full,
         verified: arguments.verify.map(Share::of_today),
+        patience: arguments.wait,
         accepts_missing_objects: arguments.accept_missing_objects,
         stop: stop_on_signal(),
     };
     let backup = creation.run().await?;
-    report(arguments.common.output, print::table(&COLUMNS, &[record(&backup)]).trim_end(), &describe(&backup))
+    report(arguments.common.output, print::table(&COLUMNS, &[record(&backup)]).trim_end(), &describe(&backup))?;
+    backup.check_whole(AFTER_PARTIAL)
 }
 
 async fn check(VerifyArgs { source, percent, token }: &VerifyArgs) -> Result<()> {
@@ -85,7 +88,7 @@ async fn check(VerifyArgs { source, percent, token }: &VerifyArgs) -> Result<()>
     }
     let verdict =
         found.check(&backup).and(token.map_or(Ok(()), |token| restore::token_of(&backup, token.forms()).map(drop)));
-    let mut lines = [found.problems.clone(), lines_of(&found.losses)].concat();
+    let mut lines = [found.problems.clone(), lines_of(&found.losses), Vec::from_iter(backup.partial_notice())].concat();
     if lines.is_empty() {
         let extent = if *percent < 100 {
             format!(", as far as its sizes and {percent}% of its content show")
@@ -97,7 +100,8 @@ async fn check(VerifyArgs { source, percent, token }: &VerifyArgs) -> Result<()>
     let mut json = describe(&backup);
     json["problems"] = json!(found.problems);
     json["lost"] = json!(found.losses);
-    report(source.common.output, &lines.join("\n"), &json).and(verdict)
+    report(source.common.output, &lines.join("\n"), &json).and(verdict)?;
+    backup.check_whole("what it has is intact")
 }
 
 async fn list(flags: &RepositoryFlags) -> Result<()> {
@@ -117,11 +121,13 @@ async fn list(flags: &RepositoryFlags) -> Result<()> {
 
 async fn list_rooms(flags: &RepositoryFlags, id: &str) -> Result<()> {
     let repository = open(flags)?;
-    let mut rooms: Vec<_> = repository.rooms(&repository.find(id).await?).try_collect().await?;
+    let backup = repository.find(id).await?;
+    let mut rooms: Vec<_> = repository.rooms(&backup).try_collect().await?;
     rooms.retain(|room| !room.name.starts_with(ROOM_PREFIX));
     rooms.sort_by(|a, b| (&a.project, &a.name).cmp(&(&b.project, &b.name)));
     let records = rooms.iter().map(|room| vec![json!(room.project), json!(room.name), json!(room.revision)]);
-    print::records(flags.output, &["project", "room", "revision"], &records.collect::<Vec<_>>())
+    print::records(flags.output, &["project", "room", "revision"], &records.collect::<Vec<_>>())?;
+    backup.check_whole("the output has all else")
 }
 
 async fn prune(arguments: PruneArgs) -> Result<()> {
@@ -184,5 +190,5 @@ fn describe(backup: &Manifest) -> Value {
 fn record(backup: &Manifest) -> Vec<Value> {
     let texts = [backup.id(), timestamp(Timestamp(backup.time_ms)).to_string(), backup.cluster.clone()];
     let numbers = [backup.rooms, backup.size_bytes, backup.written_bytes, backup.missing_objects];
-    texts.map(Value::from).into_iter().chain(numbers.map(Value::from)).collect()
+    texts.map(Value::from).into_iter().chain(numbers.map(Value::from)).chain([json!(backup.unreachable())]).collect()
 }

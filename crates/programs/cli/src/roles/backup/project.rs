@@ -69,6 +69,7 @@ pub async fn run(arguments: &RestoreProjectArgs) -> Result<()> {
         async |source: &Edge, losses: &[Loss]| Box::pin(copy(source, &restore.backup, &missing, losses, to)).await;
     let Report { restored, failed, mut warnings } = rooms::serve(&restore, token, &stop_on_signal(), work).await?;
     warnings.extend(Box::pin(access.restore_settings(arguments)).await?);
+    warnings.extend(restore.backup.partial_notice());
     rooms::print_warnings(&warnings);
     let text = format!(
         "Project {project} got {} rooms from backup {id}; {} exist already, and stay as they are.\n{PAUSED}",
