@@ -88,12 +88,20 @@ export class Client {
         return room;
     }
 
-    /** Lists the project's rooms. `namePrefix` may also be a group of ids, such as `Org:42/`. */
+    /**
+     * Lists the project's rooms. `namePrefix` may also be a group of ids, such as `Org:42/`.
+     * A shard that is down fails the listing. With `onUnreachable`, that function gets its name instead.
+     */
     async *rooms(
         filter: { namePrefix?: string; nameContains?: string; annotations?: string[] } = {},
+        { onUnreachable }: { onUnreachable?: (shard: string) => void } = {},
     ): AsyncGenerator<api.Room, void> {
         if (filter.namePrefix?.endsWith("/")) filter = { ...filter, namePrefix: namePrefix(filter.namePrefix) };
-        for await (const page of pages(this.raw.listRooms, filter)) yield* page.rooms;
+        const request = { ...filter, returnPartialSuccess: Boolean(onUnreachable) };
+        for await (const page of pages(this.raw.listRooms, request)) {
+            for (const shard of page.unreachable) onUnreachable?.(shard);
+            yield* page.rooms;
+        }
     }
 
     /** Returns the queues of this name in many rooms. It uses `token`, and not `roomToken`. */

@@ -59,14 +59,22 @@ export class Pool<T> {
         await new Worker(source, this.#schema, handler, options).run();
     }
 
-    /** Returns the backlog, and the age of its oldest item. */
-    describe(): Promise<GetPoolResponse> {
-        return this.#ctx.raw.getPool(this.#selection);
+    /**
+     * Returns the backlog, and the age of its oldest item.
+     * A shard that is down fails the call. With `partial`, the answer names it in `unreachable` instead.
+     */
+    describe({ partial = false }: { partial?: boolean } = {}): Promise<GetPoolResponse> {
+        return this.#ctx.raw.getPool({ ...this.#selection, returnPartialSuccess: partial });
     }
 
     async #consume({ request, accept }: Consumer, signal: AbortSignal): Promise<never> {
-        for await (const { deliveries } of this.#ctx.raw.consumePool({ ...this.#selection, ...request }, { signal })) {
+        const responses = this.#ctx.raw.consumePool({ ...this.#selection, ...request }, { signal });
+        let isPartial = false;
+        for await (const { deliveries, unreachable } of responses) {
             signal.throwIfAborted();
+            if (unreachable.length > 0 && !isPartial)
+                console.warn(`${this.#selection.name} gets no items from ${unreachable.join(", ")} for now`);
+            isPartial = unreachable.length > 0;
             accept(deliveries.map((one) => [this.#enter(one), present(one.delivery)]));
         }
         throw new Closed("the client is closed");

@@ -1,7 +1,7 @@
 """Connects to a cluster."""
 
 import os
-from collections.abc import AsyncGenerator, Generator
+from collections.abc import AsyncGenerator, Callable, Generator
 from contextlib import suppress
 from typing import Any, Self, Unpack
 
@@ -52,10 +52,19 @@ class Client:
                 await self.raw.create_room(v1.CreateRoomRequest(name=room.path, annotations=annotations))
         return room
 
-    async def rooms(self, prefix: str = "") -> AsyncGenerator[v1.Room, None]:
-        """Lists the rooms whose names start with `prefix`, or those of a group such as `Org:42/`."""
+    async def rooms(
+        self, prefix: str = "", *, on_unreachable: Callable[[str], object] | None = None
+    ) -> AsyncGenerator[v1.Room, None]:
+        """Lists the rooms whose names start with `prefix`, or those of a group such as `Org:42/`.
+
+        A shard that is down fails the listing. With `on_unreachable`, that function gets its name instead.
+        """
         prefix = name_prefix(prefix) if prefix.endswith("/") else prefix
-        async for page in pages(self.raw.list_rooms, v1.ListRoomsRequest(name_prefix=prefix)):
+        request = v1.ListRoomsRequest(name_prefix=prefix, return_partial_success=on_unreachable is not None)
+        async for page in pages(self.raw.list_rooms, request):
+            if on_unreachable is not None:
+                for shard in page.unreachable:
+                    on_unreachable(shard)
             for room in page.rooms:
                 yield room
 

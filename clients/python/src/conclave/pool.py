@@ -38,9 +38,13 @@ class Pool(Generic[T]):
         with _sigterm.handled():
             await Worker(self, handler, Job, **options).run(stop or asyncio.Event())
 
-    async def describe(self) -> v1.GetPoolResponse:
-        """Returns the backlog, and the age of its oldest item."""
-        return await self._raw.get_pool(v1.GetPoolRequest(name=self.path, rooms=self._rooms))
+    async def describe(self, *, partial: bool = False) -> v1.GetPoolResponse:
+        """Returns the backlog, and the age of its oldest item.
+
+        A shard that is down fails the call. With `partial`, the answer names it in `unreachable` instead.
+        """
+        request = v1.GetPoolRequest(name=self.path, rooms=self._rooms, return_partial_success=partial)
+        return await self._raw.get_pool(request)
 
     async def _consume(
         self, consumer: str, window: int, lease: float | None
@@ -56,8 +60,12 @@ class Pool(Generic[T]):
         request = v1.ConsumePoolRequest(
             name=self.path, rooms=self._rooms, consumer=consumer, window=window, lease=duration(lease)
         )
+        is_partial = False
         async with aclosing(self._raw.consume_pool(request)) as responses:
             async for response in responses:
+                if response.unreachable and not is_partial:
+                    log.warning("%s gets no items from %s for now", self.path, ", ".join(response.unreachable))
+                is_partial = bool(response.unreachable)
                 yield [(place(one), one.delivery) for one in response.deliveries]
 
     def _open_room(self, name: str, id: str) -> Room:

@@ -127,14 +127,16 @@ function useProjectNames(text: string): Choice[] {
     const nameContains = text.toLowerCase();
     const isName = ROOM_NAME_PART.test(nameContains);
     const enabled = isName && can("rooms.list");
-    const rooms = usePages("listRooms", { nameContains, pageSize: 10 }, (page) => page.rooms, { enabled, keep: true });
+    const request = { nameContains, pageSize: 10, returnPartialSuccess: true };
+    const rooms = usePages("listRooms", request, (page) => page.rooms, { enabled, keep: true });
     useNextPage(rooms, enabled && rooms.rows.length < 10);
     const teams = useRead(["team names"], () => client.teams.list(), { enabled: hasTeams() }).data ?? [];
     const roomNames = rooms.rows
         .filter(({ annotations }) => !("mesh" in annotations))
         .map(({ name }) => shortName(name));
-    // A caller who cannot list rooms can still open one by its name.
-    if (text && isName && !enabled) roomNames.push(nameContains);
+    // A room that the caller cannot list can still be opened by its name.
+    const isUnlisted = !enabled || rooms.data?.some((page) => page.unreachable.length > 0);
+    if (text && isName && isUnlisted && !roomNames.includes(nameContains)) roomNames.push(nameContains);
     return [
         ...usePins().pins.map((pin) => visit(pin.kind === "room" ? "Room" : "Team", placeOf(pin))),
         ...roomNames.map((name) => visit("Room", placeOf({ kind: "room", name }))),

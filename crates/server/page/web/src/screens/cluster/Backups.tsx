@@ -120,11 +120,11 @@ export default function Backups() {
     );
 }
 
-function StateBadge({ backup: { problem, missingObjects } }: { backup: Backup }) {
+function StateBadge({ backup: { problem, missingObjects, unreachable } }: { backup: Backup }) {
     if (problem)
         return (
             <Badge tone="bad" icon={TriangleAlert}>
-                Damaged
+                {unreachable.length > 0 ? "Partial" : "Damaged"}
             </Badge>
         );
     if (missingObjects)

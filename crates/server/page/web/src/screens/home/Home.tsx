@@ -25,6 +25,7 @@ import {
 } from "../../ui";
 import { useHeldRows } from "../../ui/heldRows";
 import { CreateRoom } from "../rooms/CreateRoom";
+import { Unreachable } from "../rooms/Unreachable";
 import { useRooms } from "../rooms/useRooms";
 import { FirstSteps } from "./FirstSteps";
 import { type Problem, useProblems } from "./problems";
@@ -38,7 +39,8 @@ const SHOWN = 10;
 export default function Home() {
     const [hidesSteps, setHidesSteps] = usePreference(`steps.${project}`, false);
     const rooms = useRooms({});
-    const isNew = rooms.data && !rooms.hasMore && rooms.rows.length <= NEW_PROJECT_ROOMS;
+    const lacksRooms = rooms.hasMore || rooms.unreachable.length > 0;
+    const isNew = rooms.data && !lacksRooms && rooms.rows.length <= NEW_PROJECT_ROOMS;
     const recent = useMemo(
         () =>
             rooms.rows
@@ -49,9 +51,10 @@ export default function Home() {
     const { shown, handlers } = useHeldRows(recent, ({ name }) => name);
     const total = (of: (summary: RoomSummary) => bigint, format: (sum: bigint) => string = formatNumber) =>
         rooms.data ? format(rooms.rows.reduce((sum, { summary }) => sum + (summary ? of(summary) : 0n), 0n)) : "–";
-    const unit = rooms.hasMore && "or more";
+    const unit = lacksRooms && "or more";
     return (
         <Page title="Home" live actions={<CreateRoom />}>
+            <Unreachable shards={rooms.unreachable} />
             <div className="home-figures">
                 <Stat label="Rooms" value={rooms.data ? formatNumber(rooms.rows.length) : "–"} unit={unit} />
                 <Stat label="Participants present" value={total((room) => room.participantCount)} unit={unit} />
@@ -67,7 +70,7 @@ export default function Home() {
                 </Stack>
                 <Stack>
                     <Card
-                        title={rooms.hasMore ? "Some of your rooms" : "Recently active"}
+                        title={lacksRooms ? "Some of your rooms" : "Recently active"}
                         actions={<Link to={paths.project("rooms")}>All rooms</Link>}
                     >
                         <div {...handlers}>

@@ -1,6 +1,6 @@
 // Finds what needs attention in a project. Each source appears as soon as it answers.
 
-import { QueueProblem_Kind as Kind, type QueueProblem, type Quota } from "conclave-client/api";
+import { QueueProblem_Kind as Kind, type QueueProblem, type Quota, type Room } from "conclave-client/api";
 import { useEffect } from "react";
 
 import {
@@ -55,8 +55,11 @@ export function useProblems(everyMs = BACKGROUND_MS) {
     const stuck: Problem[] = rooms.rows.flatMap(
         ({ name, summary }) => summary?.problems.map((one) => describe(shortName(name), one)) ?? [],
     );
+    const down = describeUnreachable(rooms.data?.flatMap((page) => page.unreachable ?? []) ?? []);
     return {
-        problems: stuck.concat(teams.data ?? [], quotas.data ?? []).sort((a, b) => a.rank - b.rank || b.size - a.size),
+        problems: down
+            .concat(stuck, teams.data ?? [], quotas.data ?? [])
+            .sort((a, b) => a.rank - b.rank || b.size - a.size),
         isChecking: wantsMore || rooms.isLoading || teams.isLoading || quotas.isLoading,
         checkMore: rooms.hasMore && !wantsMore ? rooms.loadMore : undefined,
         error: rooms.error ?? quotas.error,
@@ -109,8 +112,23 @@ export function describe(room: string, { kind, queue, itemCount }: QueueProblem)
     }
 }
 
-async function readRooms(pageToken: string, signal: AbortSignal) {
-    if (!caller.room) return raw.listRooms({ problemsOnly: true, pageToken }, { signal });
+function describeUnreachable(shards: string[]): Problem[] {
+    if (shards.length === 0) return [];
+    return [
+        {
+            tone: "bad",
+            rank: -1,
+            size: shards.length,
+            title: `${plural(shards.length, "shard is", "shards are")} down`,
+            detail: "Their rooms cannot be used, and were not checked.",
+            action: "See rooms",
+            to: paths.project("rooms"),
+        },
+    ];
+}
+
+async function readRooms(pageToken: string, signal: AbortSignal): Promise<{ rooms: Room[]; unreachable?: string[] }> {
+    if (!caller.room) return raw.listRooms({ problemsOnly: true, pageToken, returnPartialSuccess: true }, { signal });
     return {
         rooms: [(await raw.getRoom({ name: `rooms/${shortName(caller.room)}`, withSummary: true }, { signal })).room!],
     };

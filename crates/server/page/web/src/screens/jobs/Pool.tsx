@@ -6,6 +6,7 @@ import type { ReactNode } from "react";
 
 import { cli, formatDuration, formatNumber, navigate, operands, paths, plural, useCall } from "../../data";
 import { Card, type Column, Empty, Table } from "../../ui";
+import { Unreachable } from "../rooms/Unreachable";
 
 const figure = (title: string, cell: (row: PoolBacklog) => ReactNode): Column<PoolBacklog> => ({
     title,
@@ -22,14 +23,15 @@ const COLUMNS: Column<PoolBacklog>[] = [
 ];
 
 export function Pool({ queue }: { queue: string }): ReactNode {
-    const read = useCall("getPool", { name: `pools/${queue}` }, { everyMs: 2000 });
-    const { total, rooms = [], roomCount = 0n } = read.data ?? {};
+    const read = useCall("getPool", { name: `pools/${queue}`, returnPartialSuccess: true }, { everyMs: 2000 });
+    const { total, rooms = [], roomCount = 0n, unreachable = [] } = read.data ?? {};
     return (
         <Card
             fill
             title={`${queue} in all rooms`}
             note={`${plural(roomCount, "room")} with items, the longest wait first`}
         >
+            <Unreachable shards={unreachable} />
             <Table
                 label="Pool"
                 read={read}
@@ -38,7 +40,11 @@ export function Pool({ queue }: { queue: string }): ReactNode {
                 columns={COLUMNS}
                 onOpen={({ room }) => room && navigate(paths.queue(room, queue))}
                 empty={
-                    <Empty icon={CircleCheck} title="No room has an item" code={cli("pools", "get", operands(queue))} />
+                    <Empty
+                        icon={CircleCheck}
+                        title={unreachable.length > 0 ? "No other room has an item" : "No room has an item"}
+                        code={cli("pools", "get", operands(queue))}
+                    />
                 }
             />
         </Card>

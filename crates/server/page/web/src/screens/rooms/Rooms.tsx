@@ -21,6 +21,7 @@ import {
 import { Ago, Button, Card, type Column, Empty, Filter, Icon, Link, Page, Segmented, Table, TextField } from "../../ui";
 import { ProblemBadge } from "../home/ProblemBadge";
 import { CreateRoom } from "./CreateRoom";
+import { Unreachable } from "./Unreachable";
 import { useRooms } from "./useRooms";
 
 const SHOWS = [
@@ -136,6 +137,7 @@ function RoomList() {
     );
     return (
         <Page title="Rooms" live actions={<CreateRoom />}>
+            <Unreachable shards={rooms.unreachable} />
             <Card
                 fill
                 title={title}
@@ -154,11 +156,13 @@ function RoomList() {
                     columns={COLUMNS}
                     onOpen={({ name }) => navigate(paths.room(shortName(name)))}
                     empty={
-                        text
-                            ? "No room matches. Search for a part of a name, or for an annotation as key=value."
-                            : problemsOnly
-                              ? "No room has a problem."
-                              : none
+                        rooms.unreachable.length > 0
+                            ? "The other shards have no such room."
+                            : text
+                              ? "No room matches. Search for a part of a name, or for an annotation as key=value."
+                              : problemsOnly
+                                ? "No room has a problem."
+                                : none
                     }
                 />
             </Card>

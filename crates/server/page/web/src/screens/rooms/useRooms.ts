@@ -10,7 +10,7 @@ const MIN_PAUSE_MS = 2000;
 const PAUSE_PER_ROOM_MS = 80;
 
 export function useRooms(filter: { nameContains?: string; annotations?: string[]; problemsOnly?: boolean }) {
-    const read = async (pageToken: string, signal: AbortSignal): Promise<{ rooms: Room[] }> => {
+    const read = async (pageToken: string, signal: AbortSignal): Promise<{ rooms: Room[]; unreachable?: string[] }> => {
         if (caller.room)
             return {
                 rooms: [
@@ -18,7 +18,7 @@ export function useRooms(filter: { nameContains?: string; annotations?: string[]
                         .room!,
                 ],
             };
-        return raw.listRooms({ ...filter, pageToken, withSummary: true }, { signal });
+        return raw.listRooms({ ...filter, pageToken, withSummary: true, returnPartialSuccess: true }, { signal });
     };
     const [count, setCount] = useState(0);
     // A filter reads more rooms than it returns.
@@ -30,5 +30,5 @@ export function useRooms(filter: { nameContains?: string; annotations?: string[]
         { everyMs, keep: true },
     );
     useEffect(() => setCount(rooms.rows.length), [rooms.rows.length]);
-    return rooms;
+    return { ...rooms, unreachable: rooms.data?.flatMap((page) => page.unreachable ?? []) ?? [] };
 }
