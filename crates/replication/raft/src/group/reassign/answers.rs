@@ -52,6 +52,9 @@ impl Group {
 impl Replica {
     /// Returns once the purge is in the log writer's queue.
     pub(super) async fn purge_first_entry(&self) -> Result<(), PeerError> {
+        if planted(Bug::SkipFirstPurge) {
+            return Ok(());
+        }
         let mut metrics = self.raft.data_metrics();
         while metrics.borrow_watched().last_applied.is_none() {
             metrics.changed().await.map_err(stopped)?;
