@@ -36,7 +36,7 @@ pub(crate) fn to_wire(range: AppendRange, answer: AppendResult<Raft>) -> proto::
         }
         Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(&vote)),
     };
-    proto::RaftAppendResponse { outcome: Some(outcome), disk: None }
+    proto::RaftAppendResponse { outcome: Some(outcome), ..Default::default() }
 }
 
 /// Decodes an answer. Rejects one that does not fit the request, because openraft relies on that check.

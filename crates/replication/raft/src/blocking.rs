@@ -4,7 +4,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// Runs `work` after handing this thread's other tasks to another thread. A simulation has only one thread, and its
 /// clock stands still meanwhile.
-pub(crate) fn run<T>(work: impl FnOnce() -> T) -> T {
+pub fn run<T>(work: impl FnOnce() -> T) -> T {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
         _ => work(),

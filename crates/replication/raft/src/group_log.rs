@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use crate::catch_up::{CatchingUp, LogPressure};
 use crate::commit_notice::Hurry;
 use crate::disk_claims::DiskReports;
+use crate::group::DecliningFollowers;
 use crate::keys;
 use crate::limits::{MAX_APPLY_BYTES, MAX_APPLY_ENTRIES, MAX_POINT_DELETES};
 use crate::log_cache::{LogCache, LogCacheBudget, size};
@@ -37,6 +38,7 @@ pub(crate) struct GroupLog {
     held_by_all: AtomicU64,
     /// How much space the followers have for further entries.
     pub(crate) disk_reports: DiskReports,
+    pub(crate) declining: DecliningFollowers,
     pub(crate) catching_up: CatchingUp,
     pub(crate) pressure: LogPressure,
     pub(crate) commit_hurry: Hurry,
@@ -94,6 +96,7 @@ impl GroupLog {
             written_end,
             held_by_all: AtomicU64::new(0),
             disk_reports: DiskReports::default(),
+            declining: DecliningFollowers::default(),
             catching_up: CatchingUp::default(),
             pressure: LogPressure::default(),
             commit_hurry: Hurry::default(),

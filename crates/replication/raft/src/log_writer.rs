@@ -17,6 +17,7 @@ use conclave_storage::{Engine, EngineError, WriteBatch};
 use openraft::storage::IOFlushed;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::DiskHealth;
 use crate::limits::{MAX_QUEUED_LOG_WRITES, MAX_UNSYNCED_BATCHES, MAX_WRITE_BATCH_BYTES, MAX_WRITE_BATCH_REQUESTS};
 use crate::types::Raft;
 
@@ -38,6 +39,7 @@ pub struct LogWriter {
     engine: Arc<dyn Engine>,
     requests: mpsc::Receiver<Request>,
     written: mpsc::Sender<Vec<Acknowledge>>,
+    health: Arc<DiskHealth>,
     /// The engine's error, if it failed. Every later step returns it.
     failed: Option<EngineError>,
 }
@@ -49,6 +51,7 @@ pub struct LogSyncer {
     written: mpsc::Receiver<Vec<Acknowledge>>,
     /// Acknowledgements of writes that are not yet synced. They are sent after the next sync.
     gathered: Vec<Acknowledge>,
+    health: Arc<DiskHealth>,
     failed: Option<EngineError>,
 }
 
@@ -91,12 +94,18 @@ pub(crate) struct LogWriterStopped;
 pub(crate) fn log_writer(engine: Arc<dyn Engine>) -> (LogQueue, LogWriter, LogSyncer) {
     let (queue, requests) = mpsc::channel(MAX_QUEUED_LOG_WRITES);
     let (written, unsynced) = mpsc::channel(MAX_UNSYNCED_BATCHES);
-    let writer = LogWriter { engine: engine.clone(), requests, written, failed: None };
-    let syncer = LogSyncer { engine, written: unsynced, gathered: Vec::new(), failed: None };
+    let health = Arc::<DiskHealth>::default();
+    let writer = LogWriter { engine: engine.clone(), requests, written, health: health.clone(), failed: None };
+    let syncer = LogSyncer { engine, written: unsynced, gathered: Vec::new(), health, failed: None };
     (LogQueue { requests: queue }, writer, syncer)
 }
 
 impl LogWriter {
+    /// Returns the progress of this writer and its syncer, for an observer on another thread.
+    pub fn disk_health(&self) -> Arc<DiskHealth> {
+        self.health.clone()
+    }
+
     /// Waits for queued write requests and writes them to the engine as one batch. A batch holds at most 1 MiB or 1,024
     /// requests, unless one request alone is larger. Blocks the thread while the engine writes. Cancel-safe: dropping
     /// the future loses no request.
@@ -107,7 +116,7 @@ impl LogWriter {
         let Ok(permit) = self.written.reserve().await else { return Step::Closed };
         let Some(first) = self.requests.recv().await else { return Step::Closed };
         // Nothing below is awaited, so cancelling this future cannot lose the request just received.
-        match write(&*self.engine, &mut self.requests, first) {
+        match self.health.time_write(|| write(&*self.engine, &mut self.requests, first)) {
             Ok(acknowledges) => {
                 if !acknowledges.is_empty() {
                     permit.send(acknowledges);
@@ -165,10 +174,13 @@ impl LogSyncer {
     }
 
     /// Waits until there are unsynced writes. Returns false if the writer has stopped. Cancel-safe.
+    ///
+    /// The time from here to the end of [`Self::sync`] counts as the duration of the sync.
     pub async fn gather(&mut self) -> bool {
         if self.gathered.is_empty() && self.failed.is_none() {
             let Some(batch) = self.written.recv().await else { return false };
             self.gathered = batch;
+            self.health.begin_sync();
         }
         true
     }
@@ -189,6 +201,7 @@ impl LogSyncer {
             return Step::Fatal(error);
         }
         reached(Point::LogSynced);
+        self.health.end_sync();
         self.gathered.drain(..).for_each(Acknowledge::durable);
         Step::Done
     }

@@ -164,6 +164,11 @@ impl Peer {
         self.node.timing([&self.address]).call_timeout()
     }
 
+    fn is_learner_without_space(&self) -> bool {
+        self.log.disk_reports.is_below_reserve(self.to)
+            && self.node.replica(self.log.group).is_some_and(|leader| leader.is_learner_without_space(self.to))
+    }
+
     /// Notes that the peer holds the log up to `last`.
     fn record_progress(&self, last: Option<LogId>) {
         self.log.catching_up.record_progress(self.to, index_after(last), index_after(self.log.bounds().1));
@@ -217,11 +222,17 @@ impl RaftNetworkV2<Raft> for Peer {
             Appends::Heartbeats => Lane::Control,
             Appends::Entries => Lane::Data,
         };
+        if !request.entries.is_empty() && self.is_learner_without_space() {
+            // Heartbeats go on, and their answers tell when the disk has space again.
+            self.log.catching_up.forget(self.to);
+            return Err(RPCError::Unreachable(Unreachable::from_string("the learner's disk is below its reserve")));
+        }
         let range = AppendRange::of(&request);
         let sent = self.acknowledged.before_append(request.vote, self.to, request.prev_log_id);
         let request = wire::append_request_to_wire(request, self.log.held_by_all(), sent);
         let answer = self.call::<proto::RaftAppendResponse>(lane, kind::APPEND, request, self.call_timeout()).await;
         let answer = answer.inspect(|answer| self.log.disk_reports.record(self.to, answer.disk));
+        let answer = answer.inspect(|answer| self.log.declining.record(self.to, answer));
         let answer =
             answer.and_then(|answer| self.check_for_lost_entries(sent, append_answer::from_wire(range, answer)?));
         if let (Ok(Ok(last)), Appends::Entries) = (&answer, self.appends) {

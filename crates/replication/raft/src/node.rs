@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once};
 
 use conclave_faults::{Bug, planted};
@@ -17,6 +17,7 @@ use crate::acknowledged::Acknowledged;
 use crate::apply::{Applier, Opened};
 use crate::apply_lane::StateWriteLock;
 use crate::catch_up::CatchUpBudget;
+use crate::disk_health::{self, DiskCondition, DiskHealth};
 use crate::group::{Failover, Keeper, LastLeaderContact, OpenraftCallGate, Replica, Running, watch_role};
 use crate::group_log::GroupLog;
 use crate::handler::Handler;
@@ -32,6 +33,7 @@ use crate::pace::RateLimiter;
 use crate::pulse;
 use crate::rest::Rest;
 use crate::snapshot::incoming::Incoming;
+use crate::snapshot::space::Shortages;
 use crate::timing::Timing;
 use crate::types::StoredMembership;
 use crate::{
@@ -55,8 +57,8 @@ pub enum OpenReplicaError {
 /// The Raft groups of one process. Each group runs until it is shut down, even if the `RaftNode` is dropped.
 pub struct RaftNode {
     shared: Arc<Shared>,
-    /// The pulses start with the first replica, because the node may be created outside of a runtime.
-    pulses: Once,
+    /// The node's tasks start with the first replica, because the node may be created outside of a runtime.
+    tasks: Once,
 }
 
 /// State shared by a node's groups, their peer clients and the call handler.
@@ -68,12 +70,15 @@ pub(crate) struct Shared {
     pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) snapshot_sends: Semaphore,
     pub(crate) incoming: Mutex<Incoming>,
+    pub(crate) shortages: Arc<Shortages>,
     pub(crate) snapshot_pace: RateLimiter,
     transfers: SnapshotTransferIdGenerator,
     pub(crate) engine: Arc<dyn Engine>,
     /// Disk space that is set aside for the writes in flight of all groups that this node leads.
     pub(crate) claimed_disk_bytes: Arc<std::sync::atomic::AtomicU64>,
     pub(crate) queue: LogQueue,
+    pub(crate) disk: Arc<DiskHealth>,
+    is_stopping: AtomicBool,
     owner_lock: OwnerLock,
     /// Semaphore with one permit. A group holds the permit while it verifies its log after startup, so that groups
     /// verify their logs one at a time.
@@ -93,29 +98,42 @@ impl RaftNode {
         transport: Arc<dyn PeerTransport>,
     ) -> (Arc<RaftNode>, LogWriter, LogSyncer) {
         let (queue, writer, syncer) = log_writer(engine.clone());
+        let incoming = Incoming::default();
         let shared = Shared {
             began: Instant::now(),
             transport,
             catch_up_budget: Arc::new(CatchUpBudget::new(engine.clone(), options.keep_log_bytes)),
             snapshot_sends: Semaphore::new(MAX_SNAPSHOT_SENDS),
-            incoming: Mutex::default(),
+            shortages: incoming.shortages.clone(),
+            incoming: Mutex::new(incoming),
             snapshot_pace: RateLimiter::new(options.snapshot_bytes_per_second),
             transfers: SnapshotTransferIdGenerator::default(),
             engine,
             claimed_disk_bytes: Arc::default(),
             queue,
+            disk: writer.disk_health(),
+            is_stopping: AtomicBool::new(false),
             owner_lock: OwnerLock::default(),
             scrub_turn: Arc::new(Semaphore::new(1)),
             cache: Arc::new(LogCacheBudget::new(options.log_cache_bytes)),
             groups: RwLock::default(),
             options,
         };
-        (Arc::new(RaftNode { shared: Arc::new(shared), pulses: Once::new() }), writer, syncer)
+        (Arc::new(RaftNode { shared: Arc::new(shared), tasks: Once::new() }), writer, syncer)
     }
 
     /// Returns the handler that answers peers' calls to the groups of this node.
     pub fn handler(self: &Arc<Self>) -> Arc<dyn PeerHandler> {
         Arc::new(Handler(self.shared.clone()))
+    }
+
+    pub fn disk_health(&self) -> Arc<DiskHealth> {
+        self.shared.disk.clone()
+    }
+
+    /// Tells the leaders, from now on, not to hand over to this node. Call this before it hands over its own groups.
+    pub fn announce_stop(&self) {
+        self.shared.is_stopping.store(true, Ordering::Relaxed);
     }
 
     /// Opens a replica from its data in the engine. A new replica starts empty. The replica runs on the caller's tokio
@@ -175,7 +193,11 @@ impl RaftNode {
         let (leading, watched_leading) = watch::channel(None);
         let scrub = LogScrub::new(log.clone(), shared.scrub_turn.clone(), shared.options.scrub_bytes_per_second);
         let rest = Arc::new(Rest::new(shared.options.rest_after));
-        self.pulses.call_once(|| drop(tokio::spawn(pulse::run(Arc::downgrade(shared)))));
+        self.tasks.call_once(|| {
+            tokio::spawn(pulse::run(Arc::downgrade(shared)));
+            tokio::spawn(disk_health::monitor::run(Arc::downgrade(shared)));
+        });
+        let (resignation, watched_resignation) = watch::channel(None);
         let first_purge = Arc::new(Notify::new());
         let keeper = Keeper {
             replica,
@@ -188,6 +210,7 @@ impl RaftNode {
             record: record.clone(),
             first_purge: first_purge.clone(),
             rest: rest.clone(),
+            resignation: watched_resignation,
             is_mute: is_mute.clone(),
             leadership,
             leading,
@@ -202,6 +225,7 @@ impl RaftNode {
             node: shared.clone(),
             heard: LastLeaderContact::at_start(),
             waiver: Mutex::default(),
+            resignation,
         });
         let keeper = tokio::spawn(run_background_work(keeper, failover.clone(), stopped));
         let replica = Arc::new(Replica {
@@ -331,6 +355,15 @@ impl Shared {
     /// True if the store is damaged and none of its data can be trusted.
     pub(crate) fn is_damaged(&self) -> bool {
         self.engine.damage().reported().is_some()
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Relaxed)
+    }
+
+    /// True if this node would give a leadership away again.
+    pub(crate) fn declines_leadership(&self) -> bool {
+        self.is_stopping() || self.disk.condition() != DiskCondition::Healthy
     }
 
     pub(crate) fn next_snapshot_transfer_id(&self) -> u64 {

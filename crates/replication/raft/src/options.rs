@@ -66,8 +66,11 @@ pub struct RaftOptions {
     /// Timeouts of one append, heartbeat or vote, and of one snapshot part. Default 3 s and 15 s.
     pub append_timeout: Duration,
     pub snapshot_part_timeout: Duration,
-    /// Timeout of a leadership transfer. Default 2 s.
+    /// Time after which a leader that has named a successor resigns, if it still leads. Default 2 s.
     pub transfer_timeout: Duration,
+    /// Interval at which the node checks whether its disk hangs or is slow. The limits for both are multiples of it.
+    /// Default 300 ms.
+    pub disk_check_interval: Duration,
 }
 
 impl Default for RaftOptions {
@@ -94,6 +97,7 @@ impl Default for RaftOptions {
             append_timeout: Duration::from_secs(3),
             snapshot_part_timeout: Duration::from_secs(15),
             transfer_timeout: Duration::from_secs(2),
+            disk_check_interval: Duration::from_millis(300),
         }
     }
 }
@@ -123,6 +127,7 @@ impl RaftOptions {
             append_timeout: Duration::from_secs(1),
             snapshot_part_timeout: Duration::from_secs(2),
             transfer_timeout: Duration::from_secs(2),
+            disk_check_interval: Duration::from_millis(300),
         }
     }
 }

@@ -24,6 +24,7 @@ pub(crate) mod kind {
     pub(crate) const PREPARE_RELEASE: u32 = 7;
     pub(crate) const CONFIRM_RELEASE: u32 = 8;
     pub(crate) const DECIDE: u32 = 9;
+    pub(crate) const DISK_PROBE: u32 = 10;
 }
 
 /// Error for a malformed message from a peer.

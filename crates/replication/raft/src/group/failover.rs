@@ -18,10 +18,11 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::resignation::Resignation;
 use super::{LastLeaderContact, OpenraftCallGate, OpenraftHandle};
-use crate::PeerAddress;
 use crate::node::Shared;
 use crate::types::{Raft, Vote};
+use crate::{DiskCondition, PeerAddress};
 
 /// After their leader has gone, the followers take turns at asking for pre-votes. This is the number of turns in one
 /// heartbeat interval. A turn takes 30 ms by default, which is enough for one follower's request to reach the others
@@ -31,6 +32,9 @@ const TURNS_PER_HEARTBEAT: u32 = 10;
 /// attempts doubles each time. With the default timeouts, the last attempt comes just after the old leader's lease has
 /// ended on the other followers.
 const ATTEMPTS: u32 = 5;
+/// Factor by which a replica with a slow disk lengthens its election timeout. It must still campaign in the end, because
+/// it may be the only one with the whole log.
+const SLOW_DISK_PATIENCE: u32 = 3;
 
 /// A replica's vote, leader and members.
 type Role = RaftServerMetrics<Raft>;
@@ -44,6 +48,7 @@ pub(crate) struct Failover {
     pub(crate) node: Arc<Shared>,
     pub(crate) heard: LastLeaderContact,
     pub(crate) waiver: Mutex<Option<LeaseWaiver>>,
+    pub(crate) resignation: watch::Sender<Option<Resignation>>,
 }
 
 /// Record of the last lease that this replica stopped honouring, because its leader had ended or was handing over.
@@ -72,6 +77,7 @@ impl Failover {
                 },
                 () = self.wait_until_gone(&role) => self.campaign_early(&role).await,
                 never = self.campaign_after_each_timeout(&role), if !is_alone && !role.state.is_leader() => return never,
+                never = self.resign_when_due(role.vote), if role.state.is_leader() => return never,
             }
         }
     }
@@ -113,12 +119,16 @@ impl Failover {
                 None => self.node.timing_of_voters(&role.membership_config),
             };
             let unprotected_from = self.lease_end(role).map_or(since, |end| end.max(since));
-            let due = unprotected_from + timing.election_timeout(turns_before, turns);
+            let disk = self.node.disk.condition();
+            let patience = if disk == DiskCondition::Slow { SLOW_DISK_PATIENCE } else { 1 };
+            let due = unprotected_from + timing.election_timeout(turns_before, turns) * patience;
             if Instant::now() < due {
                 // The round trip may shrink meanwhile.
                 sleep_until(due.min(Instant::now() + 2 * self.node.options.election_timeout_max)).await;
             } else {
-                self.ask_for_pre_votes(role).await;
+                if disk != DiskCondition::Hung {
+                    self.ask_for_pre_votes(role).await;
+                }
                 since = Instant::now();
             }
         }
@@ -136,6 +146,9 @@ impl Failover {
         let leader = role.vote.leader_id.node_id;
         tracing::debug!(group = self.group.0, leader, "the leader's process has ended; waiving its lease");
         self.waive_lease(role.vote);
+        if self.node.disk.condition() != DiskCondition::Healthy {
+            return;
+        }
         let (turns_before, turns) = self.turn(role);
         let turn = self.node.options.heartbeat_interval / TURNS_PER_HEARTBEAT;
         let mut pause = turn * (turns_before + 1);

@@ -4,14 +4,36 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use conclave_proto::internal::v1::RaftAppendResponse;
 use conclave_types::ReplicaId;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics};
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Group, LeadershipTransferError, Replica};
+use super::resignation::Resignation;
+use super::{Group, LeaderTerm, LeadershipTransferError, Replica};
 use crate::stored_log::index_after;
 use crate::types::Raft;
+
+/// The followers whose last answer said that they would give a leadership away again.
+#[derive(Default)]
+pub(crate) struct DecliningFollowers(Mutex<BTreeSet<ReplicaId>>);
+
+impl DecliningFollowers {
+    pub(crate) fn record(&self, follower: ReplicaId, answer: &RaftAppendResponse) {
+        let mut declining = self.0.lock();
+        if answer.declines_leadership {
+            declining.insert(follower);
+        } else {
+            declining.remove(&follower);
+        }
+    }
+
+    fn contains(&self, follower: ReplicaId) -> bool {
+        self.0.lock().contains(&follower)
+    }
+}
 
 impl Group {
     /// True while this replica transfers its leadership. The replica refuses proposals meanwhile.
@@ -21,7 +43,9 @@ impl Group {
 
     /// Transfers leadership to a fully caught-up voter and returns the new leader. During the transfer, this replica
     /// rejects new proposals and lets pending proposals finish. This replica asks the voter only once to take over. If
-    /// that request is lost, the group has no leader until the next election.
+    /// that request is lost, the group has no leader until the next election, in which this replica takes part too.
+    ///
+    /// No transfer goes to a node that is stopping, or whose disk hangs or is slow.
     pub async fn transfer_leader(&self) -> Result<ReplicaId, LeadershipTransferError> {
         self.wake().await;
         let voters = self.0.metrics().membership_config.voter_ids().map(ReplicaId).collect();
@@ -53,6 +77,21 @@ impl Group {
         replica.transfer_leadership_when_caught_up(targets, replica.deadline(options.election_timeout_max)).await
     }
 
+    /// Stops leading without waiting for this node's disk. If one of `targets` has the whole log, it takes over at once.
+    /// Otherwise the followers elect a leader.
+    pub(crate) async fn resign_in_favour_of(&self, targets: &BTreeSet<ReplicaId>) {
+        let replica = &*self.0;
+        let Some(term) = *replica.leading.borrow() else { return };
+        let _reset = (!replica.handing_over.swap(true, Ordering::SeqCst)).then(|| ResetOnDrop(&replica.handing_over));
+        replica.rest.abdicate();
+        let deadline = replica.deadline(2 * replica.node.options.heartbeat_interval);
+        if let Ok(target) = replica.wait_for_caught_up_target(targets, deadline).await {
+            // openraft's queue may be full, if its core task waits for the disk.
+            let _ = timeout_at(deadline, replica.raft.trigger().transfer_leader(target.0)).await;
+        }
+        replica.resign_at(term, Instant::now());
+    }
+
     /// Ends this leader's [rest](crate::rest). If it has rested just now, asks its followers whether they are still
     /// there, and returns true.
     async fn wake(&self) -> bool {
@@ -72,16 +111,22 @@ impl Replica {
         Instant::now() + self.timing().stretch(configured)
     }
 
+    /// Never postpones a resignation, and never replaces that from a later term.
+    fn resign_at(&self, term: LeaderTerm, at: Instant) {
+        self.failover.resignation.send_modify(|planned| {
+            if planned.is_none_or(|planned| planned.term < term || planned.term == term && at < planned.at) {
+                *planned = Some(Resignation { term, at });
+            }
+        });
+    }
+
     /// Holds back proposals until one of `targets` has the whole log, and then makes that target the leader.
     async fn transfer_leadership_when_caught_up(
         &self,
         targets: &BTreeSet<ReplicaId>,
         caught_up_by: Instant,
     ) -> Result<ReplicaId, LeadershipTransferError> {
-        let deadline = self.deadline(self.node.options.transfer_timeout);
-        if self.leading.borrow().is_none() {
-            return Err(LeadershipTransferError::NotLeader);
-        }
+        let Some(term) = *self.leading.borrow() else { return Err(LeadershipTransferError::NotLeader) };
         if self.handing_over.swap(true, Ordering::SeqCst) {
             return Err(LeadershipTransferError::InProgress);
         }
@@ -89,6 +134,9 @@ impl Replica {
         self.wait_for_pending_proposals().await;
         let target = self.wait_for_caught_up_target(targets, caught_up_by).await?;
         self.rest.abdicate();
+        // openraft takes no more proposals in this term, so the term must end even if the caller stops waiting.
+        let deadline = self.deadline(self.node.options.transfer_timeout);
+        self.resign_at(term, deadline);
         self.raft.trigger().transfer_leader(target.0).await.map_err(|_| LeadershipTransferError::Stopped)?;
         self.wait_for_new_leader(deadline).await
     }
@@ -121,6 +169,9 @@ impl Replica {
             if let Some(target) = self.find_leadership_transfer_target(&metrics, targets, 0) {
                 return Ok(target);
             }
+            if self.do_all_decline(targets) {
+                return Err(LeadershipTransferError::NoTarget);
+            }
             match timeout_at(deadline, changes.changed()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return Err(LeadershipTransferError::Stopped),
@@ -129,7 +180,12 @@ impl Replica {
         }
     }
 
-    /// Returns another voter among `targets` that responded recently and lacks at most `max_missing` log entries.
+    fn do_all_decline(&self, targets: &BTreeSet<ReplicaId>) -> bool {
+        let mut others = targets.iter().filter(|target| **target != self.id).peekable();
+        others.peek().is_some() && others.all(|target| self.log.declining.contains(*target))
+    }
+
+    /// Returns another willing voter among `targets` that responded recently and lacks at most `max_missing` entries.
     /// Prefers the voter that responded last. Among equals it takes the next higher id, or else the lowest, so that
     /// repeated transfers reach every voter.
     fn find_leadership_transfer_target(
@@ -143,6 +199,7 @@ impl Replica {
         let log_end = metrics.last_log_index? + 1;
         let voters = metrics.membership_config.voter_ids();
         let voters = voters.filter(|voter| *voter != metrics.id && targets.contains(&ReplicaId(*voter)));
+        let voters = voters.filter(|voter| !self.log.declining.contains(ReplicaId(*voter)));
         let suitable = voters.filter_map(|voter| {
             let missing = log_end.saturating_sub(index_after(*matched.get(&voter)?));
             let heard_at = heard.get(&voter)?.map(|at| at.into_inner())?;

@@ -22,6 +22,7 @@ use openraft::{Instant as _, ServerState};
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
+use super::resignation::Resignation;
 use super::{LeaderTerm, Leadership, OpenraftHandle};
 use crate::apply::ApplyProgress;
 use crate::catch_up::{BudgetShare, CatchUpBudget};
@@ -55,6 +56,7 @@ pub(crate) struct Keeper {
     /// Asks for a purge of at least the first entry.
     pub(crate) first_purge: Arc<Notify>,
     pub(crate) rest: Arc<Rest>,
+    pub(crate) resignation: watch::Receiver<Option<Resignation>>,
     pub(crate) is_mute: Arc<AtomicBool>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) leading: watch::Sender<Option<LeaderTerm>>,
@@ -102,6 +104,7 @@ impl Keeper {
             tokio::select! {
                 changed = role.changed() => if changed.is_err() { break },
                 () = self.rest.ended.notified() => {}
+                Ok(()) = self.resignation.changed() => {}
                 changed = self.applied.changed() => if changed.is_err() { break },
                 changed = compacted.changed(), if self.state.purge_due => {
                     if changed.is_err() {
@@ -196,8 +199,8 @@ impl Keeper {
         });
     }
 
-    /// Returns the term in which this replica leads. Returns `None` if it is not the leader, or if a quorum no longer
-    /// answers it.
+    /// Returns the term in which this replica leads. Returns `None` if it is not the leader, if it has resigned, or if a
+    /// quorum no longer answers it.
     fn current_leader_term(&mut self, metrics: &RaftServerMetrics<Raft>) -> Option<LeaderTerm> {
         let vote = &metrics.vote;
         let leads = metrics.state == ServerState::Leader && vote.committed && vote.leader_id.node_id == self.replica.0;
@@ -219,6 +222,10 @@ impl Keeper {
                 now
             }
         };
+        if self.resignation.borrow().is_some_and(|resignation| resignation.has_ended(term)) {
+            self.is_mute.store(true, Ordering::Relaxed);
+            return None;
+        }
         let silent = self.time_without_quorum_response(metrics, since);
         let timing = self.node.timing_of_voters(&metrics.membership_config);
         self.is_mute.store(timing.must_leader_be_mute(silent), Ordering::Relaxed);

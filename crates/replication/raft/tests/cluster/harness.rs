@@ -87,6 +87,8 @@ pub type Interceptor = Box<dyn FnMut(PeerCall) -> Option<PeerCall> + Send>;
 #[derive(Default)]
 pub struct Network {
     intercept: Mutex<Option<Interceptor>>,
+    /// The answer to [`PeerTransport::keeps_order`]. Calls may overtake each other regardless.
+    pub keeps_order: std::sync::atomic::AtomicBool,
     handlers: Mutex<HashMap<String, Listener>>,
     silenced: Mutex<HashSet<String>>,
     calls: Mutex<HashMap<u32, u64>>,
@@ -172,6 +174,10 @@ impl PeerTransport for Wire {
         })
     }
 
+    fn keeps_order(&self) -> bool {
+        self.network.keeps_order.load(std::sync::atomic::Ordering::SeqCst)
+    }
+
     fn wait_until_gone(&self, node: PeerAddress) -> GoneFuture {
         let mut gone = self.network.watches.lock().entry((self.from.clone(), node.address)).or_default().subscribe();
         Box::pin(async move { gone.changed().await.expect("the network outlives its hosts") })
@@ -214,6 +220,8 @@ pub struct Host {
     pub engine: Arc<MemoryEngine>,
     pub node: Arc<RaftNode>,
     pub groups: BTreeMap<GroupId, Group>,
+    /// Time that each sync takes. A change also applies to the running sync.
+    pub sync_time: watch::Sender<Duration>,
     runtime: Option<Runtime>,
 }
 
@@ -277,14 +285,16 @@ impl Cluster {
         let (node, mut writer, mut syncer) = RaftNode::new(self.options.clone(), engine.clone(), Arc::new(wire));
         runtime.spawn(async move { while let Step::Done = writer.step().await {} });
         let mut may_sync = self.disks_sync.subscribe();
+        let (sync_time, mut takes) = watch::channel(Duration::ZERO);
         runtime.spawn(async move {
             while syncer.gather().await
                 && may_sync.wait_for(|may| *may).await.is_ok()
+                && spend(&mut takes).await
                 && matches!(syncer.sync(), Step::Done)
             {}
         });
         let handler = (node.handler(), runtime.handle().clone());
-        let mut host = Host { engine, node: node.clone(), groups: BTreeMap::new(), runtime: Some(runtime) };
+        let mut host = Host { engine, node: node.clone(), groups: BTreeMap::new(), sync_time, runtime: Some(runtime) };
         for group in self.groups.clone() {
             let node = node.clone();
             let runtime = host.runtime.as_ref().expect("just made");
@@ -410,6 +420,12 @@ impl Cluster {
     pub fn statuses(&self) -> Vec<conclave_raft::GroupStatus> {
         self.hosts.values().flat_map(|host| host.groups.values().map(Group::status)).collect()
     }
+}
+
+/// Waits for the time in `takes`, or until it changes. Returns false if the host is gone.
+async fn spend(takes: &mut watch::Receiver<Duration>) -> bool {
+    let time = *takes.borrow_and_update();
+    time.is_zero() || !matches!(timeout(time, takes.changed()).await, Ok(Err(_)))
 }
 
 /// Proposes once; returns the index at which it was applied.

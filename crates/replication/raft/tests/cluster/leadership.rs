@@ -12,7 +12,7 @@ use futures::FutureExt;
 use prost::Message;
 use tokio::time::Instant;
 
-use crate::harness::{Cluster, LEASE, TIMEOUT, options_for_stable_leader, peer, propose};
+use crate::harness::{APPEND, Cluster, LEASE, TIMEOUT, options_for_stable_leader, peer, propose};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn initializing_a_group_a_second_time_is_refused() {
@@ -43,7 +43,6 @@ async fn leadership_transfer_is_faster_than_an_election() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_leader_does_not_probe_old_log_indexes_of_an_up_to_date_follower() {
-    const APPEND: u32 = 1;
     let cluster = Cluster::start(3, RaftOptions::default()).await;
     let mut last = 0;
     for _ in 0..200 {
@@ -212,4 +211,47 @@ async fn leader_stays_leader_while_disk_syncs_take_longer_than_the_election_time
     cluster.disks_sync.send_replace(true);
     proposed.await.expect("no panic").expect("the same leader acknowledges it");
     assert_eq!(cluster.leader().await, (leader, term));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_whose_successor_dies_during_the_transfer_is_elected_again() {
+    const TRANSFER: u32 = 4;
+    let options = RaftOptions { transfer_timeout: LEASE / 10, ..options_for_stable_leader() };
+    let mut cluster = Cluster::start(3, options).await;
+    let (leader, term) = cluster.leader().await;
+    let followers: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();
+    let (behind, target) = (ReplicaId(followers[0]), followers[1]);
+    // One follower cannot catch up with this leader, and so cannot win an election.
+    cluster.network.intercept(Some(Box::new(move |call| {
+        let append = (call.kind == APPEND).then(|| RaftAppendRequest::decode(call.body.clone()).expect("an append"));
+        let is_of_old_term = |append: &RaftAppendRequest| append.vote.unwrap().leader.unwrap().term == term.term;
+        let is_missed = call.to == behind && append.is_some_and(|append| is_of_old_term(&append));
+        (call.kind != TRANSFER && !is_missed).then_some(call)
+    })));
+    cluster.applied(target, cluster.propose("missed by one follower").await).await;
+    assert_eq!(cluster.group(leader).transfer_leader().await, Err(LeadershipTransferError::TimedOut));
+    cluster.kill(target).await;
+    cluster.applied(behind.0, cluster.propose("afterwards").await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leadership_goes_only_to_a_node_that_stays() {
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
+    let (leader, _) = cluster.leader().await;
+    let followers: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();
+    let replicate = async || {
+        let index = Some(cluster.propose("answered by both").await);
+        let group = cluster.group(cluster.leader().await.0);
+        cluster.until("all have answered", || group.status().matched.values().all(|matched| *matched == index)).await;
+    };
+    for stopping in [leader, followers[0]] {
+        cluster.hosts[&stopping].node.announce_stop();
+    }
+    replicate().await;
+    let refused = cluster.group(leader).transfer_leader_to(&[ReplicaId(followers[0])].into()).await;
+    assert_eq!(refused, Err(LeadershipTransferError::NoTarget));
+    assert_eq!(cluster.group(leader).transfer_leader().await, Ok(ReplicaId(followers[1])));
+    cluster.wait_for_leader_among(&followers[1..]).await;
+    replicate().await;
+    assert_eq!(cluster.group(followers[1]).transfer_leader().await, Err(LeadershipTransferError::NoTarget));
 }

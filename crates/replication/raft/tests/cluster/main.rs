@@ -3,6 +3,7 @@
 
 mod harness;
 
+mod bad_disks;
 mod damage;
 mod durability;
 mod elections;
@@ -18,3 +19,4 @@ mod resting;
 mod rollback;
 mod shutdown;
 mod snapshots;
+mod space;
