@@ -163,6 +163,7 @@ spec:
             {{- end }}
           # Startup and liveness ask for no majority: a host that waits for others must not be killed for it. Readiness tells
           # the disruption budget and upgrades whether another host may stop: only once this one has caught up.
+          # A disk that hangs fails readiness only: the host exits by itself if the others can go on without it.
           startupProbe:
             httpGet:
               path: /metrics

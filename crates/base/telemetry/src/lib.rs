@@ -27,4 +27,4 @@ pub mod trace;
 
 pub use figures::{Figures, Source};
 pub use settings::{Collector, Identity, IgnoredVariable, LogFormat, Settings};
-pub use start::{StartError, Telemetry, start};
+pub use start::{StartError, Telemetry, start, start_with_output};

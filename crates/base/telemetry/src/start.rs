@@ -54,6 +54,14 @@ pub struct Telemetry {
 /// process, inside a tokio runtime. Libraries should not call it, because it makes the OpenTelemetry SDK spawn a thread
 /// that sends traces.
 pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
+    start_with_output(settings, std::io::stderr)
+}
+
+/// Like [`start`], but passes each log line in one call to a writer that `output` returns.
+pub fn start_with_output<W: std::io::Write + 'static>(
+    settings: &Settings,
+    output: impl Fn() -> W + Send + Sync + 'static,
+) -> Result<Telemetry, StartError> {
     let built = settings.traces.as_ref().map(|collector| traces(&settings.identity, collector)).transpose();
     let (traces, failure) = match built {
         Ok(traces) => (traces, None),
@@ -71,7 +79,7 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
     });
     let logs = tracing_subscriber::fmt::layer()
         .event_format(Lines::from(settings.log_format))
-        .with_writer(std::io::stderr)
+        .with_writer(output)
         .with_ansi(false)
         // If writing a log line to stderr fails, stay silent. `tracing_subscriber` would print the failure to the same
         // broken stderr, and that would panic.

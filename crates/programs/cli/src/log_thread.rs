@@ -19,6 +19,8 @@ use futures::FutureExt;
 use futures::executor::block_on;
 use tracing::error;
 
+use crate::disk_watchdog::DiskWatchdog;
+
 /// Maximum number of queued batches that are written before the next sync.
 const MAX_BATCHES_PER_SYNC: usize = 8;
 
@@ -37,7 +39,12 @@ impl LogThread {
     /// Starts the thread that writes and syncs the Raft logs. The thread runs until the node closes the write queue.
     pub fn drive(&mut self, writer: LogWriter, syncer: LogSyncer) {
         let instruments = self.instruments.clone();
-        self.thread = Some(spawn(move || block_on(run(writer, syncer, &instruments))));
+        self.thread = Some(spawn(move || {
+            let _watchdog = DiskWatchdog::start(writer.disk_health()).inspect_err(
+                |reason| error!(%reason, "cannot start a thread: a disk that hangs will not end the host"),
+            );
+            block_on(run(writer, syncer, &instruments))
+        }));
     }
 
     /// Waits for the log thread, which exits once the host has stopped. Call this before the process exits. Exiting

@@ -27,6 +27,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::{Address, process_environment};
+use crate::log_output::LogOutput;
 #[cfg(not(feature = "rocksdb"))]
 use memory_store as store;
 
@@ -44,7 +45,8 @@ pub use worker::{run as run_worker, run_table_server};
 fn start_telemetry(service: &str, log: &str, format: LogFormat) -> Result<(Telemetry, Identity)> {
     let settings = Settings::from_variables(service, &process_environment());
     let settings = Settings { log: log.to_owned(), log_format: format, ..settings };
-    let telemetry = conclave_telemetry::start(&settings)?;
+    let output = LogOutput::start(std::io::stderr()).context("cannot start a thread")?;
+    let telemetry = conclave_telemetry::start_with_output(&settings, move || output.clone())?;
     if let Some(injected) = conclave_faults::announce() {
         tracing::warn!("{injected}");
     }

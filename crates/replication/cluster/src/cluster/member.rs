@@ -85,9 +85,13 @@ impl Member {
             // counts as new. Only a host with a new folder can, at its next start, replace a lost host that had the
             // same address.
             if folder.cluster().is_some() || table.node(self.endpoint.node).is_some() {
-                folder.learn_cluster(table.cluster)?;
-                folder.learn_token(&self.endpoint.token, &table)?;
-                self.remember_other_hosts(&table, folder);
+                // A disk that hangs must not stop the other tasks of this thread.
+                conclave_raft::run_blocking(|| -> Result<(), ClusterError> {
+                    folder.learn_cluster(table.cluster)?;
+                    folder.learn_token(&self.endpoint.token, &table)?;
+                    self.remember_other_hosts(&table, folder);
+                    Ok(())
+                })?;
             }
             if !(self.is_registered_correctly(&table)? && registered) {
                 registered = self.register(&table).await?;

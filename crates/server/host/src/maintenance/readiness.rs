@@ -6,6 +6,7 @@
 //! - The host has every replica that the cluster table lists for it.
 //! - Each replica is a voter and has caught up with the log. Replicas that are still moving to the host are exempt.
 //! - The store accepts writes.
+//! - The disk neither hangs nor is much slower than its peers'. This requirement has no grace period.
 //!
 //! A requirement that was met within the last [`GRACE_PERIOD`] still counts as met, so a brief lapse under load or
 //! during an election does not make a host unready. A newly started host must first meet each requirement once.
@@ -15,6 +16,7 @@ mod observer;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use conclave_raft::DiskCondition;
 use conclave_types::{GroupId, ReplicaId};
 
 pub use observer::{Observer, add_readiness_endpoint};
@@ -73,6 +75,15 @@ enum UnreadyReason {
     Vote,
     Majority,
     Entries,
+}
+
+/// Returns the reason why a host with this disk is not ready, if any.
+pub fn disk_problem(condition: DiskCondition) -> Option<String> {
+    match condition {
+        DiskCondition::Healthy => None,
+        DiskCondition::Slow => Some("the disk is much slower than those of the other hosts".to_owned()),
+        DiskCondition::Hung => Some("the disk hangs".to_owned()),
+    }
 }
 
 /// Decides whether a host is ready, from its current state and the time at which each readiness requirement was last

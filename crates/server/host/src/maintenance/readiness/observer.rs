@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tracing::info;
 
-use super::{HostReadinessFacts, MetAt, ReplicaReadinessFacts, decide};
+use super::{HostReadinessFacts, MetAt, ReplicaReadinessFacts, decide, disk_problem};
 use crate::node::admin::Admin;
 
 /// HTTP path of the readiness endpoint.
@@ -58,8 +58,12 @@ impl Observer {
     pub async fn run(self, missing: watch::Sender<Option<String>>, keep: CancellationToken) {
         let mut met_at = MetAt::new();
         loop {
-            let (present, found) = decide(&self.view(), &met_at, self.clock.monotonic());
-            met_at = present;
+            // The disk comes first, because the other facts need the store, which may wait for it.
+            let found = disk_problem(self.admin.disk_health.condition()).or_else(|| {
+                let (present, found) = decide(&self.view(), &met_at, self.clock.monotonic());
+                met_at = present;
+                found
+            });
             let before = missing.send_replace(found.clone());
             match found {
                 None if before.is_some() => info!("this host is ready"),
