@@ -9,6 +9,7 @@ pub mod clock;
 pub mod damage;
 pub mod disk;
 pub mod enclosed;
+pub mod freeze;
 pub mod network;
 pub mod supervision;
 mod tools;
@@ -22,6 +23,7 @@ use tempfile::TempDir;
 use self::clock::Clock;
 use self::damage::{Damage, Kind, Part};
 use self::disk::{Disk, shut_down_filesystems};
+use self::freeze::Frozen;
 use self::network::{EDGE, Network};
 use self::supervision::{HostExit, Supervisor};
 use crate::cluster::{Cluster, NodeConfig, free_address};
@@ -94,9 +96,10 @@ impl Layout {
 
 /// A test cluster together with its disks, network and clocks.
 ///
-/// The field order matters: fields are dropped in order, so the processes end before their disks, network and clocks
-/// are removed.
+/// The field order matters: fields are dropped in order, so the disks thaw before the processes end, and those end
+/// before their disks, network and clocks are removed.
 pub struct Site {
+    frozen: Vec<(usize, Frozen)>,
     cluster: Cluster,
     supervisor: Supervisor,
     disks: Vec<Disk>,
@@ -164,7 +167,17 @@ impl Site {
         };
         let cluster = Cluster::start_with_node_configs(tempfile::tempdir()?, hosts, edge, layout.shards)?;
         let supervisor = Supervisor::new(layout.hosts);
-        Ok(Site { cluster, supervisor, disks, network, clocks, data, damages: Vec::new(), _folder: folder })
+        Ok(Site {
+            frozen: Vec::new(),
+            cluster,
+            supervisor,
+            disks,
+            network,
+            clocks,
+            data,
+            damages: Vec::new(),
+            _folder: folder,
+        })
     }
 
     /// Returns the cluster, which gives access to addresses, tokens, clients, leaders, logs and signals.
@@ -234,6 +247,17 @@ impl Site {
     pub fn repair_disk(&mut self, host: usize) -> Result<()> {
         self.kill_hosts_if_running(&[host])?;
         self.disk(host)?.remount()
+    }
+
+    /// Blocks all writes to the host's disk. The host cannot be killed until the disk is thawed.
+    pub fn freeze_disk(&mut self, host: usize) -> Result<()> {
+        let frozen = self.disk(host)?.freeze()?;
+        self.frozen.push((host, frozen));
+        Ok(())
+    }
+
+    pub fn thaw_disk(&mut self, host: usize) {
+        self.frozen.retain(|(frozen, _)| *frozen != host);
     }
 
     /// Fills the free space on the host's disk. Call it again to fill space that the host has freed since.

@@ -56,6 +56,8 @@ const LARGE_ITEMS_PER_MINUTE: u64 = 10;
 /// Sets the minimum frequency of full-disk faults. For every this many seconds of its duration, a torture run must
 /// inject one `DiskFull` fault and one `DiskFullThenKill` fault.
 const SECONDS_PER_FULL_DISK: u64 = 300;
+/// One hung disk would take up half of a shorter run.
+const SHORTEST_RUN_WITH_HANGS: Duration = Duration::from_secs(60);
 /// Minimum rate that a torture run must reach for each kind of operation, despite the faults.
 const OPERATIONS_PER_SECOND: u64 = 2;
 
@@ -78,7 +80,8 @@ pub async fn run(options: Options) -> Result<()> {
     let clients = clients(&site).await?;
     let mut workload = Workload::start(clients, Load::new(ROOMS, options.seed)).await?;
     let _reassigning = site.cluster().keep_reassigning(options.layout.shards)?;
-    let kinds = Kind::possible(&options.layout);
+    let mut kinds = Kind::possible(&options.layout);
+    kinds.retain(|kind| *kind != Kind::DiskHang || options.lasts >= SHORTEST_RUN_WITH_HANGS);
     let mut stage = FaultInjector::new(site, workload.faults(), workload.recorder().rooms(), options.seed);
     let schedule = Schedule::new(options.seed, kinds, options.layout.hosts);
     let demand = demand(options.lasts.as_secs(), &options.layout);

@@ -10,6 +10,7 @@
 mod clocks;
 mod direct;
 mod disks;
+mod frozen_disk;
 mod partitions;
 mod pauses;
 mod scene;

@@ -17,6 +17,7 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
+use super::freeze::Frozen;
 use super::tools::tool;
 
 /// Perl script that shuts down the filesystems mounted at the paths in its arguments. The script opens all paths first,
@@ -65,6 +66,11 @@ impl Disk {
     pub fn remount(&self) -> Result<()> {
         self.unmount()?;
         self.mount()
+    }
+
+    /// Blocks all writes until the result is dropped.
+    pub fn freeze(&self) -> Result<Frozen> {
+        Frozen::new(&self.image, &self.mounted_at)
     }
 
     /// Fills all free space. Can be called again if space has been freed since.

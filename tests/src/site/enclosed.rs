@@ -17,6 +17,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 
 use super::clock;
+use super::freeze::ThawGuard;
 use super::tools::{has_tool, run_command_line, tool};
 use crate::node::{report_skipped, test_name};
 
@@ -91,6 +92,7 @@ fn rerun_test_in_namespaces(name: &str, needs: &[Need]) -> Result<()> {
     }
     command.arg(executable).args(["--exact", name, "--nocapture", "--test-threads", "1"]);
     command.env(INSIDE, name).stdin(Stdio::null()).stdout(Stdio::piped());
+    let _thaw = needs.contains(&Need::Images).then(|| ThawGuard::start(&mut command)).transpose()?;
     let output = command.spawn()?.wait_with_output()?;
     if output.status.success() && String::from_utf8_lossy(&output.stdout).contains(" 1 passed") {
         return Ok(());

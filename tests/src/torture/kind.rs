@@ -26,6 +26,8 @@ pub enum Kind {
     PowerCutMajority,
     PowerCutAll,
     DiskError,
+    /// The host's filesystem is frozen, so that every write blocks.
+    DiskHang,
     /// The host's disk is filled up, and is freed again when the fault ends.
     DiskFull,
     /// The host's disk fills up, and soon afterwards the host gets SIGKILL. At the kill, writes made after the disk
@@ -49,7 +51,7 @@ pub enum Victims {
 }
 
 impl Kind {
-    pub const ALL: [Kind; 19] = [
+    pub const ALL: [Kind; 20] = [
         Kind::KillLeader,
         Kind::Kill,
         Kind::KillMajority,
@@ -65,6 +67,7 @@ impl Kind {
         Kind::PowerCutMajority,
         Kind::PowerCutAll,
         Kind::DiskError,
+        Kind::DiskHang,
         Kind::DiskFull,
         Kind::DiskFullThenKill,
         Kind::ClockJump,
@@ -80,7 +83,7 @@ impl Kind {
         let can = |kind: &Kind| match kind {
             Kind::Isolate | Kind::CutFromPeers | Kind::OneWay => has_wires,
             Kind::PowerCut | Kind::PowerCutMajority | Kind::PowerCutAll => has_images,
-            Kind::DiskError | Kind::DiskFull | Kind::DiskFullThenKill => has_images,
+            Kind::DiskError | Kind::DiskHang | Kind::DiskFull | Kind::DiskFullThenKill => has_images,
             Kind::ClockJump => has_clocks,
             _ => true,
         };
@@ -93,7 +96,7 @@ impl Kind {
             Kind::KillLeader => 5,
             Kind::Kill | Kind::PowerCut | Kind::CutFromPeers => 3,
             Kind::Pause | Kind::Isolate | Kind::OneWay | Kind::ClockJump | Kind::Stop => 2,
-            Kind::DiskFull | Kind::DiskFullThenKill => 2,
+            Kind::DiskHang | Kind::DiskFull | Kind::DiskFullThenKill => 2,
             _ => 1,
         }
     }
@@ -121,6 +124,8 @@ impl Kind {
             Kind::PauseMajority => (2_000, 5_000),
             Kind::Pause | Kind::Isolate | Kind::CutFromPeers | Kind::OneWay => (3_000, 10_000),
             Kind::DiskError => (3_000, 8_000),
+            // Some hangs end before the host gives up its leaderships, and none lasts until it exits.
+            Kind::DiskHang => (1_000, 12_000),
             // Keep the disk full for long enough that the host fills a segment of its write-ahead log. The host needs
             // new disk space only when a segment is full, and does not notice the full disk earlier.
             Kind::DiskFull | Kind::DiskFullThenKill => (4_000, 12_000),
@@ -172,6 +177,7 @@ impl fmt::Display for Kind {
             Kind::PowerCutMajority => "power cut of a majority",
             Kind::PowerCutAll => "power cut of all",
             Kind::DiskError => "disk error",
+            Kind::DiskHang => "hung disk",
             Kind::DiskFull => "disk full",
             Kind::DiskFullThenKill => "disk full, then a kill",
             Kind::ClockJump => "clock jump",

@@ -171,6 +171,7 @@ impl FaultInjector {
             Kind::OneWay => self.site.network()?.drop_packets_one_way(hosts[0], hosts[1]),
             Kind::PowerCut | Kind::PowerCutMajority | Kind::PowerCutAll => self.site.cut_power(hosts),
             Kind::DiskError => self.site.fail_disk(first),
+            Kind::DiskHang => self.site.freeze_disk(first),
             Kind::DiskFull | Kind::DiskFullThenKill => self.site.fill_disk(first),
             Kind::ClockJump => {
                 let sign = if self.dice.roll(2) == 0 { 1 } else { -1 };
@@ -230,6 +231,7 @@ impl FaultInjector {
             }
             Kind::Isolate | Kind::CutFromPeers | Kind::OneWay => self.site.heal()?,
             Kind::ClockJump => self.site.jump_clock(first, 0)?,
+            Kind::DiskHang => self.site.thaw_disk(first),
             Kind::DiskError => {
                 self.site.repair_disk(first)?;
                 self.start(&choice.hosts)?;

@@ -112,7 +112,7 @@ impl Kind {
             Kind::Loss | Kind::Delay => (500, 8_000),
             Kind::Hang => (100, 5_000),
             Kind::SlowDisk | Kind::DiskFull => (500, 8_000),
-            Kind::DiskHang => (100, 4_000),
+            Kind::DiskHang => (100, 8_000),
             Kind::ClockJump => (1_000, 10_000),
         };
         (Duration::from_millis(shortest), Duration::from_millis(longest))

@@ -65,10 +65,10 @@ pub(super) fn play(world: &mut World, plan: &Plan, slowness: Slowness, faults: &
     Ok(())
 }
 
-/// Returns a violation for each room that acknowledged no write of a session during a steady period.
-pub(super) fn stalled(history: &History) -> Vec<String> {
+/// Returns a violation for each room that acknowledged no write of a session during a fault of this `kind`.
+pub(super) fn stalled(history: &History, kind: &str) -> Vec<String> {
     let mut found = Vec::new();
-    for steady in history.faults.iter().filter(|fault| fault.kind == STEADY) {
+    for steady in history.faults.iter().filter(|fault| fault.kind == kind) {
         let is_written = |write: &&Operation| {
             write.is_write()
                 && write.revision().is_some()
@@ -98,7 +98,7 @@ fn set_latency(world: &World, plan: &Plan, spread: Spread, (fastest, slowest): (
 }
 
 /// Returns the highest term of each group.
-fn terms(world: &World) -> BTreeMap<GroupId, u64> {
+pub(super) fn terms(world: &World) -> BTreeMap<GroupId, u64> {
     let mut terms = BTreeMap::new();
     for replica in replicas(world) {
         let highest = terms.entry(replica.group).or_default();

@@ -45,7 +45,7 @@ pub fn run(sweep: &Path, root: &Path, steps: &mut Steps) -> Result<()> {
     // A new seed may find an old bug, which must not keep an unrelated change from passing CI.
     if small_or_full(true, false) {
         steps.leave_to_full_form(
-            "simulation: the planted bugs of reassignments and repairs, and the seed of the commit",
+            "simulation: bad disks, the planted bugs of reassignments and repairs, and the seed of the commit",
         );
         return Ok(());
     }
