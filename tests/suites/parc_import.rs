@@ -20,7 +20,7 @@ struct Server {
 #[tokio::test(flavor = "multi_thread")]
 async fn room_is_copied_completely_or_not_at_all() -> Result<()> {
     within(async {
-        let (source, destination) = tokio::try_join!(Server::start(), Server::start())?;
+        let (source, destination) = tokio::try_join!(Box::pin(Server::start()), Box::pin(Server::start()))?;
         copy_from_conclave(&source, &destination).await?;
         copy_from_a_server_without_pages(&destination).await
     })
