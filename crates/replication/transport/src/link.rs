@@ -244,6 +244,9 @@ impl Link {
         let reason = tokio::select! {
             reason = send_calls(&mut self.queue, &line.outbound, &pending, self.lane, &context) => reason,
             status = receive_answers(&mut line.inbound, line.peer, self.lane, &pending, &context.clocks) => self.lost(status),
+            () = pending.probes_unanswered(context.options.clock_interval), if self.lane == Lane::Control => {
+                PeerError::Unreachable(format!("{} answers no probe", self.target.address))
+            }
             () = line.admission.cancelled() => PeerError::Unreachable("the peer is no longer admitted".into()),
         };
         // Mark the stream as down before failing the unanswered calls. A caller that retries immediately then gets an

@@ -344,6 +344,25 @@ async fn watched_node_is_not_gone_after_a_lost_connection_if_it_accepts_a_new_on
 }
 
 #[tokio::test]
+async fn heartbeat_stream_that_is_cut_in_one_direction_ends() {
+    let options = || PeerTransportOptions { clock_interval: Duration::from_millis(100), ..Default::default() };
+    let (ann, bob) = (Node::start(ANN, 0, options()).await, Node::start(BOB, 0, options()).await);
+    let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let target = PeerAddress { node: Some(BOB), address: relay.local_addr().unwrap().to_string() };
+    let first = tokio::spawn(ann.transport.call(target.clone(), Lane::Control, call(1, "x"), DEADLINE));
+    let (mut from_ann, mut to_ann) = relay.accept().await.unwrap().0.into_split();
+    let (mut from_bob, mut to_bob) = tokio::net::TcpStream::connect(bob.address).await.unwrap().into_split();
+    tokio::spawn(async move { tokio::io::copy(&mut from_bob, &mut to_ann).await });
+    tokio::select! {
+        _ = tokio::io::copy(&mut from_ann, &mut to_bob) => panic!("the connection ended early"),
+        answer = first => assert_eq!(answer.unwrap().unwrap(), "x"),
+    }
+
+    let cut = ann.transport.call(target, Lane::Control, call(1, "x"), DEADLINE).await;
+    assert!(matches!(&cut, Err(PeerError::Unreachable(reason)) if reason.contains("answers no probe")), "{cut:?}");
+}
+
+#[tokio::test]
 async fn node_that_was_never_connected_is_not_reported_as_gone() {
     let (ann, bob) = pair().await;
     let target = bob.at(Some(BOB));

@@ -1,22 +1,26 @@
 //! Keeps the calls that were sent on one stream and wait for their answer.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use conclave_proto::internal::v1::PeerFrame;
 use conclave_raft::PeerError;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{Answer, Outgoing};
 
-/// Time for which the answer to a probe is awaited. Keepalive pings end a stream that is silent for so long.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of probe intervals in a row without any answer, after which a stream counts as dead. Intervals are counted,
+/// and not seconds, so that a pause of this process does not end its streams.
+const SILENT_INTERVALS: u32 = 10;
 
 pub struct Pending {
     limit: usize,
     calls: Mutex<HashMap<u64, SentCall>>,
+    /// Number of probe intervals that have begun since the last answer.
+    silent_intervals: AtomicU32,
 }
 
 pub struct SentCall {
@@ -27,7 +31,7 @@ pub struct SentCall {
 
 impl Pending {
     pub fn new(limit: usize) -> Self {
-        Pending { limit, calls: Mutex::default() }
+        Pending { limit, calls: Mutex::default(), silent_intervals: AtomicU32::new(0) }
     }
 
     /// Assigns a request id and registers the call. Returns `None` if the caller stopped waiting or too many calls are
@@ -51,14 +55,20 @@ impl Pending {
 
     /// Returns `None` if the call was removed after its deadline.
     pub fn take(&self, request_id: u64) -> Option<SentCall> {
+        self.silent_intervals.store(0, Ordering::Relaxed);
         self.calls.lock().remove(&request_id)
     }
 
     pub fn remove_abandoned_calls(&self) {
-        self.calls.lock().retain(|_, call| match &call.answer {
-            Some(answer) => !answer.is_closed(),
-            None => call.sent.elapsed() < PROBE_TIMEOUT,
-        });
+        self.calls.lock().retain(|_, call| call.answer.as_ref().is_none_or(|answer| !answer.is_closed()));
+    }
+
+    /// Completes once the probes, of which one is sent in each `interval`, stay unanswered. HTTP/2 pings do not notice
+    /// a stream that is cut in one direction, because hyper sends none while the peer's clock readings arrive.
+    pub async fn probes_unanswered(&self, interval: Duration) {
+        while self.silent_intervals.fetch_add(1, Ordering::Relaxed) < SILENT_INTERVALS {
+            sleep(interval).await;
+        }
     }
 
     pub fn fail(&self, reason: &PeerError) {
