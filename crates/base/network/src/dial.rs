@@ -59,6 +59,7 @@ impl Network {
 
     /// Connects immediately. The endpoint's connect timeout applies to every kind of network.
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Channel, Error> {
+        let endpoint = without_reset_limit(endpoint);
         match self {
             Network::System => endpoint.connect().await,
             Network::Tls(dial) | Network::Other(dial) => endpoint.connect_with_connector(connector(dial.clone())).await,
@@ -67,6 +68,7 @@ impl Network {
 
     /// Returns a channel that connects on first use and reconnects after a lost connection.
     pub fn connect_lazy(&self, endpoint: &Endpoint) -> Channel {
+        let endpoint = without_reset_limit(endpoint);
         match self {
             Network::System => endpoint.connect_lazy(),
             Network::Tls(dial) | Network::Other(dial) => endpoint.connect_with_connector_lazy(connector(dial.clone())),
@@ -80,6 +82,7 @@ impl Network {
     /// connector, with which tonic does not report the endpoint's timeout as a `ConnectError`. Without that error, the
     /// caller could not tell that its request was never sent.
     pub fn connect_lazy_coalescing(&self, endpoint: &Endpoint, connect_timeout: Duration) -> Channel {
+        let endpoint = without_reset_limit(endpoint);
         match self {
             Network::System => {
                 let mut tcp = HttpConnector::new();
@@ -92,9 +95,15 @@ impl Network {
                 let dial = WriteCoalescingDialer { inner: dial.clone(), connect_timeout };
                 endpoint.connect_with_connector_lazy(connector(Arc::new(dial)))
             }
-            Network::Other(_) => self.connect_lazy(&endpoint.clone().connect_timeout(connect_timeout)),
+            Network::Other(_) => self.connect_lazy(&endpoint.connect_timeout(connect_timeout)),
         }
     }
+}
+
+/// By default, h2 closes a connection after 1,024 frames for streams that it has forgotten. Late answers to cancelled
+/// calls are such frames, so one caller's cancellations would end the calls of all who share the connection.
+fn without_reset_limit(endpoint: &Endpoint) -> Endpoint {
+    endpoint.clone().http2_max_local_error_reset_streams(None)
 }
 
 /// Opens connections with a timeout. Each connection combines its small writes into larger ones.
