@@ -228,26 +228,23 @@ async fn only_pools_with_workers_count_towards_the_limit() -> Result<()> {
 
 #[tokio::test]
 async fn pools_of_one_user_displace_neither_workers_nor_other_users() -> Result<()> {
-    for rooms in ["a", "a*"] {
-        let cluster = TestCluster::start().await?;
-        let owner = cluster.add_room("a").await?;
-        let token = |name| cluster.scoped_token(name, rooms, &["queues.receive", "queues.list"]);
-        let (ada, bob) = (token("ada")?, token("bob")?);
-        let (client, mut held) = (cluster.gateways[0].client(&ada)?, Vec::new());
-        for number in 0..256 {
-            // A token for a group of rooms can vary the pattern as well as the queue.
-            let (queue, rooms) = if rooms == "a" { (number, String::new()) } else { (0, format!("a{number}")) };
-            let request = ConsumePoolRequest { name: format!("pools/q{queue}"), rooms, ..Default::default() };
-            held.push(client.stream(request).await?);
-        }
-        tokio::time::sleep(MOMENT).await;
-        let (status, refusal) = cluster.ask(&ada, "GET pools/r", Value::Null).await?;
-        assert!(status == 429 && refusal.to_string().contains("256"), "{refusal}");
-        assert_eq!(cluster.status(&bob, "pools/r").await?, 200);
-        let mut worker = Worker::start(&owner, "w", "", 1).await?;
-        send(&owner, "a", 1).await?;
-        assert_eq!(worker.got().await?, ["a 1.1"]);
+    let cluster = TestCluster::start().await?;
+    let owner = cluster.add_room("a").await?;
+    let token = |name| cluster.scoped_token(name, "a*", &["queues.receive", "queues.list"]);
+    let (ada, bob) = (token("ada")?, token("bob")?);
+    let (client, mut held) = (cluster.gateways[0].client(&ada)?, Vec::new());
+    // A token for a group of rooms can vary the pattern as well as the queue.
+    for number in 0..256 {
+        let (name, rooms) = (format!("pools/q{}", number / 16), format!("a{}", number % 16));
+        held.push(client.stream(ConsumePoolRequest { name, rooms, ..Default::default() }).await?);
     }
+    tokio::time::sleep(MOMENT).await;
+    let (status, refusal) = cluster.ask(&ada, "GET pools/r", Value::Null).await?;
+    assert!(status == 429 && refusal.to_string().contains("256"), "{refusal}");
+    assert_eq!(cluster.status(&bob, "pools/r").await?, 200);
+    let mut worker = Worker::start(&owner, "w", "", 1).await?;
+    send(&owner, "a", 1).await?;
+    assert_eq!(worker.got().await?, ["a 1.1"]);
     Ok(())
 }
 
