@@ -45,7 +45,7 @@ fn every_host_and_gateway_flag_sets_an_option() {
                 --data=a --join=a --zone=a --insecure --log=a --log-format=a --compact-after-entries=a --keep-log-entries=a \
                 --node-tls-cert=a --node-tls-key=a --node-tls-ca=a --node-tls-mode=a --probe-listen=a \
                 --replace-after=a --balance-leaders-after=a --copy-mib-per-second=a --disk-reserve-mib=a \
-                --shard-files-gib=a --groups-per-host=a --next-token-file=a";
+                --shard-files-gib=a --groups-per-host=a --next-token-file=a --memory-mib=a";
     let Command::Host(host) = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap().command else {
         panic!("another command")
     };
