@@ -117,6 +117,11 @@ impl CatchingUp {
         }
     }
 
+    /// Forgets a follower that cannot catch up for now, so that it does not slow down writes.
+    pub(crate) fn forget(&self, replica: ReplicaId) {
+        self.0.lock().remove(&replica);
+    }
+
     /// Forgets all followers, because this replica no longer leads.
     pub(crate) fn clear(&self) {
         self.0.lock().clear();
@@ -150,7 +155,7 @@ mod tests {
         assert_eq!(budget.bytes_of(&first), 1_600);
         drop(second);
         assert_eq!(budget.bytes_of(&first), 3_200);
-        engine.set_disk_space(DiskSpace { free_bytes: 2 << 20, reserve_bytes: 1 << 20 });
+        engine.set_disk_space(DiskSpace { total_bytes: 8 << 20, free_bytes: 2 << 20, reserve_bytes: 1 << 20 });
         assert_eq!(budget.bytes_of(&first), 0);
     }
 

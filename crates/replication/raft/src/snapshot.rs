@@ -9,6 +9,7 @@
 
 pub(crate) mod incoming;
 pub(crate) mod outgoing;
+pub(crate) mod space;
 pub(crate) mod staged;
 
 use std::collections::BTreeMap;

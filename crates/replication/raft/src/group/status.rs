@@ -48,7 +48,7 @@ pub struct GroupStatus {
     pub voters: BTreeMap<ReplicaId, PeerAddress>,
     pub learners: BTreeMap<ReplicaId, PeerAddress>,
     /// Match index of each replica. Filled only on the leader. `None` for a replica that has acknowledged nothing, or
-    /// has lost entries that it acknowledged.
+    /// has lost entries that it acknowledged, and for a learner whose disk is below its reserve.
     pub matched: BTreeMap<ReplicaId, Option<u64>>,
     /// The fatal error, if the replica has failed.
     pub fatal: Option<String>,

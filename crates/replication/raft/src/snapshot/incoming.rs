@@ -2,6 +2,8 @@
 //!
 //! A node receives a limited number of snapshots at a time. Other senders get `Busy` until a transfer ends or has been
 //! idle for too long. An incomplete transfer leaves no data behind, whether it is dropped or interrupted by a crash.
+//! Each transfer claims its [space](super::space). Staging leaves the store as it is, so a write that fails there ends
+//! only the transfer.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -15,6 +17,7 @@ use conclave_types::{GroupId, ReplicaId};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
+use super::space::{Claim, Shortages};
 use super::staged::StagedSnapshot;
 use super::{HASH_SEED, Malformed, Pairs, ReceivedSnapshotMeta, SnapshotState};
 use crate::limits::MAX_SNAPSHOT_RECEIVES;
@@ -34,6 +37,8 @@ pub(crate) struct ReceivedSnapshotPart {
     pub(crate) sequence: u64,
     pub(crate) pairs: Bytes,
     pub(crate) checksum: u32,
+    /// The sender's estimate of the whole snapshot's size on disk. Set only in the first part.
+    pub(crate) expected_bytes: u64,
     pub(crate) end: Option<SnapshotTrailer>,
 }
 
@@ -55,7 +60,13 @@ pub(crate) enum SnapshotPartOutcome {
     Unsuitable(&'static str),
     /// This node is already receiving as many snapshots as it may.
     Busy,
-    /// The store failed to write the snapshot part to the staging area.
+    /// The snapshot may fit once other transfers have ended, and the ranges that they replace are free.
+    Crowded,
+    /// The transfer was refused or dropped, because the disk lacks this much space.
+    NoSpace { lacking_bytes: u64 },
+    /// The transfer was dropped, because the staging area could not be written.
+    Dropped(EngineError),
+    /// The store is damaged, or cannot be decoded.
     Failed(EngineError),
 }
 
@@ -63,11 +74,15 @@ pub(crate) enum SnapshotPartOutcome {
 #[derive(Default)]
 pub(crate) struct Incoming {
     present: BTreeMap<GroupId, PartialSnapshot>,
+    pub(crate) shortages: Arc<Shortages>,
 }
 
 struct PartialSnapshot {
     transfer: Transfer,
     staging: StagedSnapshot,
+    announced_bytes: u64,
+    /// The announced size, raised by what earlier transfers have shown.
+    expected_bytes: u64,
     contained: ReceivedSnapshotMeta,
     parts: u64,
     total_bytes: u64,
@@ -102,6 +117,7 @@ impl From<Refusal> for SnapshotPartOutcome {
         match refusal {
             Refusal::Part(reason) => SnapshotPartOutcome::Restart(reason),
             Refusal::Unsuitable(reason) => SnapshotPartOutcome::Unsuitable(reason),
+            Refusal::Engine(error @ EngineError::Io(_)) => SnapshotPartOutcome::Dropped(error),
             Refusal::Engine(error) => SnapshotPartOutcome::Failed(error),
         }
     }
@@ -124,9 +140,13 @@ impl Incoming {
             // Before starting to stage the new snapshot, drop this group's previous partial snapshot and the idle
             // partial snapshots of other groups.
             self.present.retain(|group, other| *group != transfer.group && !other.is_idle(now, idle_limit));
-            match PartialSnapshot::begin(engine, transfer, now) {
+            let expected_bytes = self.shortages.expected_bytes(transfer.group, part.expected_bytes);
+            if let Some(refusal) = self.check_space(&**engine, transfer.group, expected_bytes) {
+                return refusal;
+            }
+            match PartialSnapshot::begin(engine, transfer, part.expected_bytes, expected_bytes) {
                 Ok(gathering) => drop(self.present.insert(transfer.group, gathering)),
-                Err(error) => return SnapshotPartOutcome::Failed(error),
+                Err(error) => return Refusal::Engine(error).into(),
             }
         }
         let mut gathering = match self.present.entry(transfer.group) {
@@ -134,8 +154,18 @@ impl Incoming {
             _ => return SnapshotPartOutcome::Restart("no such transfer is under way"),
         };
         gathering.last_part_at = now;
-        if let Err(refusal) = gathering.add(&part) {
-            return refusal.into();
+        let added = gathering.add(&part);
+        // Of the other transfers, count only what they have taken. Their claims were granted together with this one.
+        let taken_bytes = self.present.values().map(|other| other.claim().staged.reserve_bytes).sum();
+        let taken = Claim { expected_bytes: 0, ..gathering.claim() };
+        match added {
+            Ok(()) if taken.lacking_bytes(transfer.group, engine.disk_space(), taken_bytes) == 0 => {}
+            Ok(()) => return self.abandon(&**engine, gathering, 0).unwrap_or(SnapshotPartOutcome::Crowded),
+            Err(Refusal::Engine(error @ EngineError::Io(_))) => {
+                let answer = self.abandon(&**engine, gathering, part.pairs.len() as u64);
+                return answer.unwrap_or(SnapshotPartOutcome::Dropped(error));
+            }
+            Err(refusal) => return refusal.into(),
         }
         // The first part has the records, so a refusal seldom wastes a transfer.
         if (part.sequence == 0 || part.end.is_some())
@@ -153,9 +183,41 @@ impl Incoming {
         }
     }
 
+    /// Returns the answer to a new transfer that does not fit.
+    fn check_space(&self, engine: &dyn Engine, group: GroupId, expected_bytes: u64) -> Option<SnapshotPartOutcome> {
+        let claim = Claim { expected_bytes, ..Claim::default() };
+        let claimed_bytes = self.present.values().map(|other| other.claim().outstanding_bytes()).sum();
+        let lacking_bytes = || claim.lacking_bytes(group, engine.disk_space(), claimed_bytes);
+        let is_freeing = lacking_bytes() > 0 && engine.make_space();
+        let lacking_bytes = lacking_bytes();
+        if lacking_bytes > 0 && (is_freeing || !self.present.is_empty()) {
+            return Some(SnapshotPartOutcome::Crowded);
+        }
+        self.shortages.record_lacking(group, lacking_bytes);
+        (lacking_bytes > 0).then_some(SnapshotPartOutcome::NoSpace { lacking_bytes })
+    }
+
+    /// Drops a transfer that has run out of space. Returns the answer, unless a new transfer would fit at once.
+    fn abandon(
+        &self,
+        engine: &dyn Engine,
+        gathering: PartialSnapshot,
+        unwritten_bytes: u64,
+    ) -> Option<SnapshotPartOutcome> {
+        let (group, announced_bytes, claim) = (gathering.transfer.group, gathering.announced_bytes, gathering.claim());
+        drop(gathering);
+        engine.make_space();
+        // The size of the rest is unknown. Adding a quarter each time bounds the number of transfers in vain.
+        let taken_bytes = claim.staged.written_bytes + claim.staged.reserve_bytes + unwritten_bytes;
+        let expected_bytes = claim.expected_bytes.max(taken_bytes + taken_bytes / 4);
+        self.shortages.record_excess(group, expected_bytes - announced_bytes);
+        self.check_space(engine, group, expected_bytes)
+    }
+
     /// Discards the partial snapshot of a group whose replica has stopped.
     pub(crate) fn forget(&mut self, group: GroupId) {
         self.present.remove(&group);
+        self.shortages.forget(group);
     }
 
     /// True if this node is already receiving the maximum number of snapshots, and so cannot accept `transfer`. A
@@ -167,16 +229,27 @@ impl Incoming {
 }
 
 impl PartialSnapshot {
-    fn begin(engine: &Arc<dyn Engine>, transfer: Transfer, now: Instant) -> Result<Self, EngineError> {
+    fn begin(
+        engine: &Arc<dyn Engine>,
+        transfer: Transfer,
+        announced_bytes: u64,
+        expected_bytes: u64,
+    ) -> Result<Self, EngineError> {
         Ok(PartialSnapshot {
             transfer,
             staging: StagedSnapshot::begin(engine, transfer.group)?,
+            announced_bytes,
+            expected_bytes,
             contained: ReceivedSnapshotMeta::default(),
             parts: 0,
             total_bytes: 0,
             hash: Xxh3::with_seed(HASH_SEED),
-            last_part_at: now,
+            last_part_at: Instant::now(),
         })
+    }
+
+    fn claim(&self) -> Claim {
+        Claim { expected_bytes: self.expected_bytes, staged: self.staging.space() }
     }
 
     fn is_idle(&self, now: Instant, idle_limit: Duration) -> bool {
@@ -267,8 +340,20 @@ mod tests {
         let total_bytes = (first.len() + second.len()) as u64;
         let end = Some(SnapshotTrailer { meta: meta(), hash, total_bytes });
         [
-            ReceivedSnapshotPart { sequence: 0, checksum: crc32c::crc32c(&first), pairs: first, end: None },
-            ReceivedSnapshotPart { sequence: 1, checksum: crc32c::crc32c(&second), pairs: second, end },
+            ReceivedSnapshotPart {
+                sequence: 0,
+                expected_bytes: 0,
+                checksum: crc32c::crc32c(&first),
+                pairs: first,
+                end: None,
+            },
+            ReceivedSnapshotPart {
+                sequence: 1,
+                expected_bytes: 0,
+                checksum: crc32c::crc32c(&second),
+                pairs: second,
+                end,
+            },
         ]
     }
 
@@ -332,7 +417,8 @@ mod tests {
     async fn third_concurrent_snapshot_is_refused_until_one_of_the_other_two_times_out() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let mut begin = |group| {
-            let empty = ReceivedSnapshotPart { sequence: 0, checksum: 0, pairs: Bytes::new(), end: None };
+            let empty =
+                ReceivedSnapshotPart { sequence: 0, expected_bytes: 0, checksum: 0, pairs: Bytes::new(), end: None };
             let taken = incoming.take(&engine, Transfer { group: GroupId(group), ..transfer(1) }, empty, IDLE);
             matches!(taken, SnapshotPartOutcome::Continue)
         };

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use conclave_storage::{Engine, EngineError, EngineView, Family, KeyRange, Staging};
+use conclave_storage::{Engine, EngineError, EngineView, Family, KeyRange, StagedSpace, Staging};
 use conclave_types::{GroupId, ShardId};
 
 use crate::keys;
@@ -41,7 +41,11 @@ impl StagedSnapshot {
         self.staging.put(key, value)
     }
 
-    /// Checks that no active shard is missing.
+    pub(crate) fn space(&self) -> StagedSpace {
+        self.staging.space()
+    }
+
+    /// Checks that no active shard is missing, and writes out the rest.
     pub(crate) fn finish(mut self) -> Result<StagedSnapshot, EngineError> {
         for (shard, owner) in self.listed.clone() {
             match self.begun.contains(&shard) || !owner.is_active() {
@@ -51,6 +55,7 @@ impl StagedSnapshot {
                 false => return Err(EngineError::Misplaced("an active shard is missing")),
             }
         }
+        self.staging.finish()?;
         Ok(self)
     }
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use conclave_proto::internal::v1::RaftSnapshotPart;
-use conclave_raft::limits::MAX_SNAPSHOT_SENDS;
+use conclave_raft::limits::{MAX_SNAPSHOT_SENDS, SNAPSHOT_PARTS_IN_FLIGHT};
 use conclave_raft::{PeerCall, RaftOptions};
 use conclave_storage::{DiskSpace, MemoryEngine};
 use conclave_types::{GroupId, ReplicaId};
@@ -16,7 +16,7 @@ use prost::Message;
 
 use crate::harness::{Cluster, GROUP, options_for_stable_leader, propose};
 
-const SNAPSHOT_PART: u32 = 5;
+pub const SNAPSHOT_PART: u32 = 5;
 
 async fn propose_entries(cluster: &Cluster, count: usize) -> u64 {
     let (leader, _) = cluster.leader().await;
@@ -216,7 +216,7 @@ async fn follower_catches_up_although_the_log_outgrows_its_limit_during_each_sna
 
 /// Starts three hosts, kills host 3, and writes until that host needs a snapshot of every group. Returns the cluster
 /// and the engine of host 3.
-async fn cluster_whose_third_host_needs_snapshots(
+pub async fn cluster_whose_third_host_needs_snapshots(
     groups: &[GroupId],
     options: RaftOptions,
 ) -> (Cluster, Arc<MemoryEngine>) {
@@ -267,13 +267,40 @@ async fn snapshot_is_refused_until_the_disk_has_space_for_it() {
         }
         Some(PeerCall { body: part.encode_to_vec().into(), ..call })
     })));
-    engine.set_disk_space(DiskSpace { free_bytes: 7 << 30, reserve_bytes: 1 << 20 });
+    engine.set_disk_space(DiskSpace { total_bytes: 16 << 30, free_bytes: 7 << 30, reserve_bytes: 1 << 20 });
     cluster.open(3, engine.clone()).await;
     transfers.store(0, Ordering::SeqCst);
     cluster.until("repeated transfers", || transfers.load(Ordering::SeqCst) >= 3).await;
     assert!(cluster.ledger(3).is_empty());
-    engine.set_disk_space(DiskSpace { free_bytes: 9 << 30, reserve_bytes: 1 << 20 });
+    engine.set_disk_space(DiskSpace { total_bytes: 16 << 30, free_bytes: 9 << 30, reserve_bytes: 1 << 20 });
     cluster.until("the snapshot", || cluster.ledger(3) == cluster.ledger(1)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sender_leaves_several_parts_unanswered_but_no_more_than_its_limit_and_only_if_they_keep_their_order() {
+    const _: () = assert!(SNAPSHOT_PARTS_IN_FLIGHT > 1, "one part for each round trip would be too slow");
+    for (keeps_order, in_flight) in [(true, SNAPSHOT_PARTS_IN_FLIGHT as u64), (false, 1)] {
+        let options = RaftOptions { snapshot_part_timeout: Duration::from_millis(700), ..options_for_stable_leader() };
+        let (mut cluster, engine) = cluster_whose_third_host_needs_snapshots(&[GROUP], options).await;
+        for _ in 0..SNAPSHOT_PARTS_IN_FLIGHT {
+            cluster.propose(&"x".repeat(200 << 10)).await;
+        }
+        cluster.network.keeps_order.store(keeps_order, Ordering::SeqCst);
+        let highest = Arc::new(AtomicU64::new(0));
+        let recorder = highest.clone();
+        cluster.network.intercept(Some(Box::new(move |call| {
+            let part = (call.kind == SNAPSHOT_PART).then(|| RaftSnapshotPart::decode(call.body.clone()));
+            let sequence = part.map_or(0, |part| part.expect("a snapshot part").sequence);
+            recorder.fetch_max(sequence, Ordering::SeqCst);
+            // Only the first part of each transfer is answered.
+            (sequence == 0).then_some(call)
+        })));
+        cluster.open(3, engine).await;
+        cluster.until("a full window", || highest.load(Ordering::SeqCst) >= in_flight).await;
+        let calls = cluster.network.calls(SNAPSHOT_PART);
+        cluster.until("a further part", || cluster.network.calls(SNAPSHOT_PART) > calls + 1).await;
+        assert_eq!(highest.load(Ordering::SeqCst), in_flight);
+    }
 }
 
 /// Record of the snapshot parts that hosts have sent, whether or not the receiver accepted them.

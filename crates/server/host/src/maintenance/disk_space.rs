@@ -39,9 +39,13 @@ pub async fn run(engine: Arc<dyn Engine>, blocking: Blocking, keep: Cancellation
 }
 
 fn log_change(space: DiskSpace) {
-    let DiskSpace { free_bytes, reserve_bytes } = space;
+    let DiskSpace { free_bytes, reserve_bytes, .. } = space;
     if space.is_below_reserve() {
-        warn!(free_bytes, reserve_bytes, "the disk is nearly full, so new data is refused: delete data or enlarge it");
+        warn!(
+            free_bytes,
+            reserve_bytes,
+            "the disk is nearly full, so new data is refused: delete data, enlarge it or drain this host"
+        );
     } else {
         info!(free_bytes, reserve_bytes, "the disk has space for new data again");
     }

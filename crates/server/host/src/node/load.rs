@@ -1,11 +1,10 @@
 //! Reports a host's counters to gateways, and tells each gateway about the others. Works only when it is asked.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use conclave_proto::internal::v1::{ExchangeLoadResponse, HeardGateway};
-use conclave_proto::v1::{ClusterGateway, HostDisk};
+use conclave_proto::v1::ClusterGateway;
 use conclave_storage::Engine;
 use conclave_types::FeatureLevel;
 use parking_lot::Mutex;
@@ -18,16 +17,12 @@ const FORGET_AFTER: Duration = Duration::from_secs(5 * 60);
 /// Bounds the memory if gateways restart in a loop under new names.
 const MAX_GATEWAYS: usize = 1_024;
 
+#[derive(Default)]
 pub struct LoadExchange {
-    folder: PathBuf,
     gateways: Mutex<BTreeMap<String, (Instant, ClusterGateway)>>,
 }
 
 impl LoadExchange {
-    pub fn new(folder: PathBuf) -> LoadExchange {
-        LoadExchange { folder, gateways: Mutex::default() }
-    }
-
     pub fn answer(
         &self,
         caller: Option<ClusterGateway>,
@@ -38,19 +33,12 @@ impl LoadExchange {
             serving.shards.read().values().map(|shard| (shard.id().0.into(), shard.led_writes())).collect();
         ExchangeLoadResponse {
             version: env!("CARGO_PKG_VERSION").into(),
-            disk: self.disk(engine),
+            disk: super::reports::of_disk(engine),
             shard_writes,
             entry_durations: serving.instruments.entry_duration.spread().counts,
             last_backup_ms: crate::backup::last_backup_ms(serving).and_then(|ms| ms.try_into().ok()).unwrap_or(0),
             gateways: self.hear(caller),
         }
-    }
-
-    fn disk(&self, engine: &dyn Engine) -> Option<HostDisk> {
-        let space = engine.disk_space()?;
-        let found = rustix::fs::statvfs(&self.folder).ok()?;
-        let total_bytes = found.f_blocks.saturating_mul(found.f_frsize);
-        Some(HostDisk { total_bytes, free_bytes: space.free_bytes, reserve_bytes: space.reserve_bytes })
     }
 
     fn hear(&self, caller: Option<ClusterGateway>) -> Vec<HeardGateway> {

@@ -17,7 +17,7 @@ const LAB: &str = "rooms/lab";
 const JOBS: &str = "rooms/lab/queues/jobs";
 const NOTES: &str = "rooms/lab/documents/notes";
 
-const SHORT: DiskSpace = DiskSpace { free_bytes: 999, reserve_bytes: 1_000 };
+const SHORT: DiskSpace = DiskSpace { total_bytes: 8_000, free_bytes: 999, reserve_bytes: 1_000 };
 const USED_UP: DiskSpace = DiskSpace { free_bytes: 0, ..SHORT };
 const AMPLE: DiskSpace = DiskSpace { free_bytes: u64::MAX, ..SHORT };
 
@@ -105,6 +105,10 @@ async fn leader_keeps_the_reserve_of_a_follower_unless_it_is_used_up() {
         eventually("the leader learns of the follower's disk", || (0..3).any(has_learned)).await;
         let (_, sent) =
             cluster.retry_on_current_leader("lab", "ada", async |ada| ada.send(items(JOBS, &["new"])).await).await;
+        if let Err(error) = &sent {
+            let host = cluster.address((leader + 1) % 3);
+            assert!(format!("{error:?}").contains(&format!("`conclave node drain {host}`")), "{error:?}");
+        }
         assert_eq!(sent.is_err().then(|| refusal(sent)), is_refused.then_some(DiskFull), "{space:?}");
     }
 }
