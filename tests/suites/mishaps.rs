@@ -4,4 +4,5 @@ mod addresses;
 mod certificates;
 mod disk;
 mod recover;
+mod returning;
 mod tables;
