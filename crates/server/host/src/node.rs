@@ -316,11 +316,16 @@ impl Host {
         self.cluster.meta_group().into_iter().chain(groups.values().map(|group| group.raft.clone())).collect()
     }
 
+    /// Prepares for a stop: hands over all leaderships, and tells the other hosts not to hand any back.
+    pub async fn drain(&self) {
+        self.raft.announce_stop();
+        self.hand_over_leaderships().await;
+    }
+
     /// Hands each Raft group that this host leads to another replica, if one is ready to lead. If this host is
     /// re-elected meanwhile, it transfers the leadership again. Sessions resume at the new leaders.
-    pub async fn drain(&self) {
+    pub async fn hand_over_leaderships(&self) {
         self.admin.stopping.cancel();
-        self.raft.announce_stop();
         let meta = async {
             if let Some(group) = self.cluster.meta_group().filter(has_other_voters) {
                 // Ignore errors: this host may not be the leader, or no other replica may be ready.

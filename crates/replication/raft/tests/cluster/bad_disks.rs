@@ -7,7 +7,7 @@ use conclave_types::ReplicaId;
 
 use crate::harness::{Cluster, options_for_stable_leader, propose};
 
-const CHECK_INTERVAL: Duration = Duration::from_millis(30);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const FOR_EVER: Duration = Duration::from_secs(3_600);
 
 /// Returns a group of three, its leader and its followers.
@@ -56,7 +56,7 @@ async fn idle_leader_with_a_hung_disk_is_replaced_and_leads_again_only_after_it_
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_with_a_slow_disk_hands_over() {
     let (cluster, slow, followers) = start().await;
-    cluster.hosts[&slow].sync_time.send_replace(4 * CHECK_INTERVAL);
+    cluster.hosts[&slow].sync_time.send_replace(6 * CHECK_INTERVAL);
     wait_for_condition(&cluster, slow, DiskCondition::Slow).await;
     let (successor, _) = cluster.wait_for_leader_among(&followers).await;
     cluster.applied(slow, cluster.propose("replicated to the slow disk too").await).await;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use conclave_raft::{InitializeGroupError, RaftOptions};
 use conclave_types::ReplicaId;
 
-use crate::harness::{APPEND, Cluster, GROUP, options_for_stable_leader, peer};
+use crate::harness::{APPEND, Cluster, GROUP, TIMEOUT, options_for_stable_leader, peer};
 
 const TRANSFER: u32 = 4;
 
@@ -29,7 +29,9 @@ async fn new_group_starts_although_its_first_leader_was_lost_before_sending_the_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_whose_successor_dies_during_the_transfer_votes_for_the_third_replica() {
-    let mut cluster = Cluster::start(3, options_for_stable_leader()).await;
+    // The leader must not resign and campaign itself meanwhile.
+    let options = RaftOptions { transfer_timeout: 2 * TIMEOUT, ..options_for_stable_leader() };
+    let mut cluster = Cluster::start(3, options).await;
     let index = cluster.propose("first").await;
     let (leader, _) = cluster.leader().await;
     let others: Vec<u64> = cluster.running().into_iter().filter(|host| *host != leader).collect();

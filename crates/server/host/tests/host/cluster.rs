@@ -245,9 +245,9 @@ impl Cluster {
         self.running[host].as_ref().expect("a running host").host.table().borrow().clone()
     }
 
-    /// Transfers a host's leaderships to other hosts, as before a planned stop.
+    /// Transfers a host's leaderships to other hosts, as before a planned stop. They may hand them back.
     pub async fn drain(&self, host: usize) {
-        self.running[host].as_ref().expect("a running host").host.drain().await;
+        self.running[host].as_ref().expect("a running host").host.hand_over_leaderships().await;
     }
 
     /// Returns a host's replica of the shard that holds `room`.
