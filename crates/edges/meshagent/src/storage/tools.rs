@@ -101,16 +101,21 @@ async fn read(call: &Call) -> Result<Content> {
             "the file has more than {MAX_MESSAGE_BYTES} bytes: use get_file_download_url"
         )));
     }
-    let mut bytes = Vec::new();
+    // The file is in memory once as bytes, and once as text or as the answer.
+    let (footprint, size_bytes) = (&call.connection.footprint, file.file().size_bytes as usize);
+    footprint.wait_for_room(3 * size_bytes).await;
+    let _memory = footprint.kept().of(2 * size_bytes);
+    let mut bytes = Vec::with_capacity(size_bytes);
     while let Some(piece) = file.next().await? {
         bytes.extend_from_slice(&piece);
     }
+    // Decoding repairs each invalid byte before it fails, which for a binary file would hold up the gateway's thread.
+    let may_be_text =
+        [b"\xff\xfe", b"\xfe\xff"].iter().any(|mark| bytes.starts_with(*mark)) || str::from_utf8(&bytes).is_ok();
+    let text = may_be_text.then(|| conclave_types::text::decode(&bytes).ok()).flatten();
     let kind = content_type_of(&path);
     let offset = offset.unwrap_or(0);
-    match (
-        conclave_types::text::decode(&bytes).ok().filter(|text| !text.contains('\0') && kind != "application/pdf"),
-        call.tool.as_str(),
-    ) {
+    match (text.filter(|text| !text.contains('\0') && kind != "application/pdf"), call.tool.as_str()) {
         (None, "read_file") => Ok(Content::file(name(&path), kind, bytes.into())),
         (None, _) => Err(Error::invalid("the file is no text: use read_file")),
         (Some(text), "read_file") => Ok(shortened(
@@ -171,6 +176,8 @@ async fn download(Call { connection, .. }: &Call, mut url: String) -> Result<Byt
     let edge = &connection.shared.edge;
     edge.require_effects().await?;
     let _turn = edge.outgoing_turn(&connection.caller.project).await;
+    connection.footprint.wait_for_room(2 * MAX_MESSAGE_BYTES).await;
+    let _memory = connection.footprint.kept().of(MAX_MESSAGE_BYTES);
     let failed =
         |cause: &dyn std::fmt::Display| Error::new(Code::OperationFailed, format!("the download has failed: {cause}"));
     for _ in 0..=MAX_REDIRECTS {
