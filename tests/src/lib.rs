@@ -15,6 +15,7 @@ pub mod fixture;
 pub mod ledger;
 pub mod many_clients;
 pub mod member;
+pub mod memory_limit;
 pub mod mesh;
 pub mod neighbours;
 pub mod node;

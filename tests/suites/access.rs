@@ -9,14 +9,15 @@ macro_rules! request {
         request
     }};
 }
+pub(crate) use request;
 
 mod api_keys;
 mod bad_input;
 mod connections;
 mod contract;
-mod fixture;
+pub mod fixture;
 mod matrix;
 mod revocation;
 mod room_keys;
-mod samples;
+pub mod samples;
 mod signer;

@@ -35,16 +35,17 @@ pub struct Fixture {
 
 impl Fixture {
     pub async fn start(hosts: usize) -> Result<Fixture> {
-        let cluster = Cluster::start_with(
-            hosts,
-            2,
-            &[
-                ("CONCLAVE_GATEWAY_TOKEN_AUDIENCE", AUDIENCE),
-                ("CONCLAVE_GATEWAY_ROUTE_DOMAINS", "*.routes.test"),
-                ("CONCLAVE_GATEWAY_MAIL_DOMAINS", "rooms.test"),
-            ],
-        )
-        .await?;
+        Fixture::start_with(hosts, &[]).await
+    }
+
+    /// Sets further environment variables for the hosts and the first gateway.
+    pub async fn start_with(hosts: usize, environment: &[(&str, &str)]) -> Result<Fixture> {
+        let usual = [
+            ("CONCLAVE_GATEWAY_TOKEN_AUDIENCE", AUDIENCE),
+            ("CONCLAVE_GATEWAY_ROUTE_DOMAINS", "*.routes.test"),
+            ("CONCLAVE_GATEWAY_MAIL_DOMAINS", "rooms.test"),
+        ];
+        let cluster = Cluster::start_with(hosts, 2, &[&usual[..], environment].concat()).await?;
         let managing_gateway = cluster.start_extra_gateway()?;
         cluster.wait_for_latest_feature_level().await?;
         let table = cluster.table().await?;
