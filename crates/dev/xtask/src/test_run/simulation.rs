@@ -31,8 +31,6 @@ pub fn run(sweep: &Path, root: &Path, steps: &mut Steps) -> Result<()> {
             "a cluster that grows",
             small_or_full(&["--grow", "--seeds", "0..2"][..], &["--grow", "--twice", "--seeds", "0..2"]),
         ),
-        // Odd seeds renew a replica.
-        ("a full disk", &["--full-disk", "--seeds", small_or_full("1..2", "0..12")]),
         // Odd seeds repair the metadata group.
         ("repairs", &["--repair", "--seeds", small_or_full("0..2", "0..24")]),
         // Even and odd seeds reset the disk in different ways.
@@ -58,6 +56,9 @@ pub fn run(sweep: &Path, root: &Path, steps: &mut Steps) -> Result<()> {
     let mut command = Command::new(sweep);
     command.args(["--disks", "--seeds", "0..8"]);
     steps.counted("hung and slow disks", command)?;
+    let mut command = Command::new(sweep);
+    command.args(["--full-disk", "--seeds", "0..6"]);
+    steps.counted("a full disk", command)?;
     let seed = seed_of(&commit(root)?)?;
     let mut command = Command::new(sweep);
     command.args(["--seeds", &format!("{seed}..{}", seed + 1)]);
