@@ -55,7 +55,9 @@ def check_return_is_refused(hosts):
 @pytest.fixture
 def six(cluster):
     cluster.start(hosts=6, shards=8, CONCLAVE_CLUSTER_GROUPS_PER_HOST="1")
-    until("five metadata voters", lambda: sum(bool(host["metadata"]) for host in cluster.sh.json("conclave status")) == 5)
+    until(
+        "five metadata voters", lambda: sum(bool(host["metadata"]) for host in cluster.sh.json("conclave status")) == 5
+    )
     return cluster
 
 
@@ -68,8 +70,8 @@ def test_group_of_shards_continues_from_its_survivor_while_the_others_serve(six)
     assert f"`{remove}`" in six.sh.attempt("conclave status").stderr
     six.sh.refused(remove, "add --accept-data-loss")
     running = next(host for host in six.hosts if host not in lost)
-    six.sh.refused(f"{remove} {running.address} --accept-data-loss", f"{running.address} still answers")
-    six.sh.refused(f"conclave node remove {lost[0].address} --accept-data-loss", f"start {lost[1].address}")
+    six.sh.refused(f"{remove} {running.address} --accept-data-loss", f"stop {running.address} for good")
+    six.sh.refused(f"conclave node remove {lost[0].address} --accept-data-loss", f"remove {lost[1].address} too")
 
     six.sh(f"{remove} --accept-data-loss")
     six.sh(f"{remove} --accept-data-loss")

@@ -53,11 +53,11 @@ pub struct Consent {
 /// Reason why no host was given up.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RepairError {
-    #[error("{0} still answers: only a host that is stopped for good can be given up")]
+    #[error("a host that still answers cannot be given up: stop {0} for good first")]
     Answers(String),
-    #[error("every other host must answer, because it may have the newest data: start {0}, or remove it too")]
+    #[error("every other host must answer, because it may have the newest data: start or remove {0} too")]
     Silent(String),
-    #[error("{0} does not take part in repairs: upgrade it to this version first")]
+    #[error("every other host must support repairs: upgrade {0} to this version first")]
     TooOld(String),
     #[error("shards are passing between groups: repeat the command")]
     Busy,
