@@ -50,13 +50,13 @@ export function Guide() {
             </Section>
             <Section title="Most hosts are down">
                 <p>
-                    Nothing is lost while their disks are intact: start them again. If only one disk survives,{" "}
-                    <code>conclave recover</code> makes a new cluster from it; read “Recovery” in the manual first. If
-                    none survives, restore a backup.
+                    Nothing is lost while their disks are intact: start them again. If some disks are lost for good,{" "}
+                    <code>conclave node remove</code> gives those hosts up, and first says what may be lost. If no disk
+                    survives, restore a backup.
                 </p>
             </Section>
             <Section title="A disk is full">
-                <p>Reads, acknowledgements and deletions still work. Enlarge the disk, or delete data.</p>
+                <p>Reads, acknowledgements and deletions still work. Enlarge the disk, delete data, or drain it.</p>
             </Section>
         </Instructions>
     );
