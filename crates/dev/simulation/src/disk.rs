@@ -41,6 +41,11 @@ impl Disk {
         self.engine.lock().clone()
     }
 
+    /// Returns the disk's contents, to limit its size.
+    pub fn memory(&self) -> Arc<MemoryEngine> {
+        self.engine.lock().clone()
+    }
+
     /// Copies the data, including the unsynced writes.
     pub fn copy_contents(&self) -> Result<Arc<MemoryEngine>, EngineError> {
         let (original, store) = (self.engine(), Arc::new(MemoryEngine::new()));

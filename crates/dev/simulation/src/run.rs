@@ -7,8 +7,8 @@
 
 mod check;
 mod copies;
-mod full_disk;
 mod disks;
+mod full_disk;
 mod repair;
 mod slow;
 

@@ -122,7 +122,7 @@ fn plan(node: &Shared, now: Instant) -> (Vec<IdleLeader>, Vec<Pulse>) {
 
 pub(crate) fn answer(node: &Shared, request: RaftPulseRequest) -> RaftPulseResponse {
     // Only the answers to heartbeats tell a leader that this disk is nearly full.
-    let has_space = disk_claims::own_report(&*node.engine).is_none();
+    let has_space = disk_claims::scarce_space(&*node.engine).is_none();
     let confirm = |idle: RaftIdleGroup| {
         let replica = node.replica(GroupId(idle.group.try_into().ok()?))?;
         Some(replica.id.0 == idle.follower && replica.follow_pulse(log_id_from_wire(idle.last?).ok()?))
