@@ -14,7 +14,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use super::backlog;
 use super::crowd::{Case, Crowd};
 use super::witness::Witness;
-use crate::access::fixture::{Fixture, PROJECT};
+use crate::access::fixture::{Fixture, PROJECT, strings};
 use crate::access::request;
 
 const LIMIT_MIB: u64 = 1_024;
@@ -56,10 +56,12 @@ impl Scene {
             ("worker", pid(worker.process.pid())?),
             ("table server", pid(tables.process.pid())?),
         ];
-        let owner = fixture.user(&fixture.key).await?;
-        let token =
-            request!(CreateTokenRequest { parent: PROJECT, participant: "greedy", scopes: ["admin".to_owned()] });
-        let token = owner.create_token(token).await?;
+        let (manager, scopes) = (fixture.user(&fixture.key).await?, strings(&["admin", "manage", "secrets", "keys"]));
+        let create =
+            |name: &str| request!(CreateTokenRequest { parent: PROJECT, participant: name, scopes: scopes.clone() });
+        let token = manager.create_token(create("greedy")).await?;
+        // The sample requests expect this name.
+        let owner = fixture.user(&manager.create_token(create("ada")).await?.token).await?;
         Ok(Scene {
             limit: MemoryLimit::start(&processes, LIMIT_MIB),
             gateway: cluster.gateway_address().parse()?,
