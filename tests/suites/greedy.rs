@@ -15,6 +15,8 @@ mod tcp;
 mod witness;
 
 use anyhow::Result;
+use conclave_tests::memory_limit::MemoryLimit;
+use conclave_tests::node::{report_skipped, test_name};
 
 use self::api::Protocol;
 use self::scene::Scene;
@@ -43,7 +45,8 @@ greedy_tests! {
 }
 
 async fn run(cases: impl AsyncFnOnce(&Scene) -> Result<Vec<crowd::Case>>) -> Result<()> {
-    let mut scene = Box::pin(Scene::start()).await?;
+    let Ok(limit) = MemoryLimit::new().inspect_err(|lack| report_skipped(&test_name(), lack)) else { return Ok(()) };
+    let mut scene = Box::pin(Scene::start(limit)).await?;
     let cases = Box::pin(cases(&scene)).await?;
     Box::pin(scene.withstand(cases)).await
 }

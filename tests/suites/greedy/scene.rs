@@ -38,7 +38,7 @@ pub struct Scene {
 }
 
 impl Scene {
-    pub async fn start() -> Result<Scene> {
+    pub async fn start(mut limit: MemoryLimit) -> Result<Scene> {
         let maximum = getrlimit(Resource::Nofile).maximum;
         setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
         let (smtp, provider) = (free_address()?, TcpListener::bind("127.0.0.1:0")?);
@@ -49,13 +49,15 @@ impl Scene {
         let cluster = &fixture.cluster;
         let worker = Worker::start_and_wait(cluster, &budgets).await?;
         let tables = TableServer::start(cluster, &budgets).await?;
-        let pid = |pid: Option<u32>| pid.context("a process does not run");
         let processes = [
-            ("gateway", pid(cluster.gateway_pid())?),
-            ("host", pid(cluster.host_pid(0))?),
-            ("worker", pid(worker.process.pid())?),
-            ("table server", pid(tables.process.pid())?),
+            ("gateway", cluster.gateway_pid()),
+            ("host", cluster.host_pid(0)),
+            ("worker", worker.process.pid()),
+            ("table server", tables.process.pid()),
         ];
+        for (name, pid) in processes {
+            limit.add(name, pid.with_context(|| format!("the {name} does not run"))?, LIMIT_MIB)?;
+        }
         let (manager, scopes) = (fixture.user(&fixture.key).await?, strings(&["admin", "manage", "secrets", "keys"]));
         let create =
             |name: &str| request!(CreateTokenRequest { parent: PROJECT, participant: name, scopes: scopes.clone() });
@@ -63,7 +65,7 @@ impl Scene {
         // The sample requests expect this name.
         let owner = fixture.user(&manager.create_token(create("ada")).await?.token).await?;
         Ok(Scene {
-            limit: MemoryLimit::start(&processes, LIMIT_MIB),
+            limit,
             gateway: cluster.gateway_address().parse()?,
             smtp: smtp.parse()?,
             token: token.token,
