@@ -17,7 +17,7 @@ use super::{http2, tcp};
 /// Number of clients whose unbounded backlogs would take twice the memory limit. Only refusals end a crowd sooner.
 const MIN_CLIENTS: usize = 600;
 /// Beyond these numbers, the test would run out of sockets or of memory.
-const MAX_SOCKETS: usize = 5_000;
+const MAX_SOCKETS: usize = 12_000;
 const MAX_STREAMS: usize = 60_000;
 /// A crowd of senders ends once it has offered twice the memory limit.
 const MAX_SENT_BYTES: usize = 2 << 30;

@@ -59,6 +59,8 @@ pub(crate) struct Shared {
 struct State {
     held: Option<Held>,
     is_assigned: bool,
+    has_connection: bool,
+    connection: Option<Held>,
     bytes: usize,
     /// The part of `bytes` that only the client can free, and the time of its last change.
     waiting_bytes: usize,
@@ -114,6 +116,23 @@ impl Footprint {
             let counted = state.held.take().map_or(0, |held| held.amount());
             state.held = Some(self.0.memory.budget().share(project, participant).charge(counted));
         }
+    }
+
+    /// Marks a request that has a connection to itself, as with HTTP/1 and WebSockets.
+    pub fn note_own_connection(&self) {
+        self.0.state.lock().has_connection = true;
+    }
+
+    /// Counts such a connection `weight` times against a participant's share, until the request has ended. Does
+    /// nothing while the caller is unknown, or if it counts that much already.
+    pub fn count_connection(&self, project: &str, participant: &str, weight: usize) -> Result<(), Exceeded> {
+        let mut state = self.0.state.lock();
+        if !state.has_connection || project == NO_PROJECT {
+            return Ok(());
+        }
+        let share = || self.0.memory.connections().share(project, participant).charge(0);
+        let held = state.connection.get_or_insert_with(share);
+        weight.checked_sub(held.amount()).filter(|more| *more > 0).map_or(Ok(()), |more| held.grow(more))
     }
 
     pub fn is_assigned(&self) -> bool {

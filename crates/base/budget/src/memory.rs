@@ -29,6 +29,7 @@ pub struct Memory(Arc<Shared>);
 
 struct Shared {
     budget: Budget,
+    connections: Budget,
     footprints: Mutex<BTreeMap<u64, Weak<footprint::Shared>>>,
     last_number: AtomicU64,
     cuts: AtomicU64,
@@ -37,8 +38,14 @@ struct Shared {
 
 impl Memory {
     pub fn new(limit_bytes: usize) -> Memory {
+        Memory::with_connections(limit_bytes, usize::MAX)
+    }
+
+    /// Also limits the [connections](Footprint::count_connection), whose fixed cost is not part of `limit_bytes`.
+    pub fn with_connections(limit_bytes: usize, connections: usize) -> Memory {
         Memory(Arc::new(Shared {
             budget: Budget::new(limit_bytes),
+            connections: Budget::new(connections),
             footprints: Mutex::default(),
             last_number: AtomicU64::new(0),
             cuts: AtomicU64::new(0),
@@ -49,6 +56,10 @@ impl Memory {
     /// Returns the budget in bytes. Caches, which belong to no request, take from it directly.
     pub fn budget(&self) -> &Budget {
         &self.0.budget
+    }
+
+    pub fn connections(&self) -> &Budget {
+        &self.0.connections
     }
 
     /// Returns the number of requests that were cut.

@@ -175,6 +175,8 @@ impl Edge {
     /// Returns a permit for one waiting call, event stream or WebSocket. Fails beyond the share of [`Limits::max_waits`].
     /// Clients that have not shown a credential yet pass empty names, and so have one share together.
     pub fn acquire_wait_permit(&self, project: &str, participant: &str) -> Result<Held, ClientError> {
+        let counted = conclave_budget::Footprint::current().count_connection(project, participant, 1);
+        counted.map_err(|holder| crate::refusal(conclave_proto::status::ApiError::connections_used(holder)))?;
         self.0.waits.share(project, participant).take(1).map_err(|whose| {
             let limit = self.0.limits.max_waits;
             unavailable(format!("too many calls wait at this gateway: the {whose} has its share of {limit}; end some"))

@@ -46,6 +46,8 @@ async fn admit(length: u64) -> Result<Permit, ClientError> {
     static TRANSFERS: LazyLock<Budget> = LazyLock::new(|| Budget::for_one(MAX_TRANSFERS));
     let (footprint, bytes) = (Footprint::current(), length.min(TRANSFER_BYTES as u64) as usize);
     let (places, deadline) = (footprint.share_in(&TRANSFERS), Instant::now() + ADMISSION_TIMEOUT);
+    let counted = footprint.count_connection(places.project(), places.participant(), 1);
+    counted.map_err(|holder| crate::refusal(ApiError::connections_used(holder)))?;
     let take = || {
         let place = places.take(1).map_err(|holder| ApiError::share_used(holder, "file transfers at a gateway"))?;
         // The calls that carry the parts need room too.

@@ -18,6 +18,8 @@ use crate::{Shared, messaging, toolkits};
 const SUFFIX_DIGITS: usize = 12;
 /// Maximum length of a token's name. A participant's name has at most 128 bytes, with `#` and the suffix.
 const MAX_NAME_BYTES: usize = 127 - SUFFIX_DIGITS;
+/// With its session and its tasks, a connection takes the memory of this many others.
+const CONNECTION_WEIGHT: usize = 3;
 
 /// A participant whose socket is not open yet.
 pub struct Joined {
@@ -52,6 +54,8 @@ pub async fn join(shared: &Arc<Shared>, token: &str, room_name: &str, room_url: 
     home_of(room_name)?;
     let caller = shared.edge.authenticate(token).await?;
     let permit = shared.edge.acquire_wait_permit(&caller.project, &caller.name)?;
+    let counted = Footprint::current().count_connection(&caller.project, &caller.name, CONNECTION_WEIGHT);
+    counted.map_err(|holder| conclave_edge::refusal(conclave_proto::status::ApiError::connections_used(holder)))?;
     if caller.name.len() > MAX_NAME_BYTES {
         return Err(Refusal::Final(format!("the token's name must have at most {MAX_NAME_BYTES} bytes")));
     }

@@ -14,12 +14,20 @@ const MIN_BUDGET_BYTES: u64 = 64 << 20;
 const MAX_UNLIMITED_BYTES: u64 = 4 << 30;
 /// Largest default budget of a gateway without a limit. Any client can fill it, so a small machine must survive that.
 const MAX_UNLIMITED_GATEWAY_BYTES: usize = 384 << 20;
+/// A connection takes a little more than this, beside the budget. So all of them take about a third of a container.
+const BUDGET_BYTES_PER_CONNECTION: usize = 24 << 10;
 /// Version 1 of control groups reports a number above this for no limit.
 const NO_LIMIT_BYTES: u64 = 1 << 60;
 
 /// Returns the default of `gateway.memory_mib`, in a process that runs `roles` hosts and gateways.
 pub fn default_gateway_bytes(roles: usize) -> usize {
     default_budget_bytes(roles).min(container_limit_bytes().map_or(MAX_UNLIMITED_GATEWAY_BYTES, |_| usize::MAX))
+}
+
+/// Returns how many HTTP/1 requests and WebSockets a gateway takes. Without any limit of memory, other counts apply.
+pub fn gateway_connections(configured_bytes: Option<usize>) -> usize {
+    let bytes = configured_bytes.or_else(|| container_limit_bytes().map(|_| default_budget_bytes(1)));
+    bytes.map_or(usize::MAX, |bytes| bytes / BUDGET_BYTES_PER_CONNECTION)
 }
 
 /// Returns the default budget of one host or gateway, in a process that runs `roles` of them.

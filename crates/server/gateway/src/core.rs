@@ -87,7 +87,7 @@ impl Core {
             stream_pool: Pool::new(options.network.clone()),
             audiences: Audiences::default(),
             retries: TpsBudget::new(RETRY_WINDOW, RETRIES_PER_SECOND, RETRIED_SHARE),
-            memory: Memory::new(options.memory_bytes),
+            memory: Memory::with_connections(options.memory_bytes, options.max_connections),
             instruments: Arc::default(),
             jitter: Jitter::new(options.seed),
             closing: CancellationToken::new(),

@@ -40,6 +40,7 @@ use crate::mounts::{HttpService, Mounts};
 use crate::output::count_response;
 use crate::places::CALL_RETRY_DELAY;
 use crate::reply::Reply;
+use crate::server::OwnConnection;
 use crate::session;
 use crate::socket_calls;
 use crate::stream;
@@ -57,6 +58,8 @@ const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 /// Time for which the gateway waits for a call's request body without watching whether the call's credential expires or
 /// is revoked. Most bodies arrive within this time, so most calls avoid the cost of watching.
 const LATE_BODY: Duration = Duration::from_millis(100);
+/// Size from which the answer to a read must fit the share of its caller.
+const LARGE_ANSWER_BYTES: usize = 64 << 10;
 
 /// The gateway's HTTP service. It serves:
 /// - `conclave.v1` over gRPC, gRPC-Web and WebSockets, with load shedding and authentication;
@@ -109,6 +112,10 @@ impl Service<Request<Body>> for Entrance {
     fn call(&mut self, request: Request<Body>) -> Handled {
         let peer = Peer::current();
         let footprint = Footprint::new(&self.core.memory, peer.forwarded_for.or(peer.address));
+        if let Some(OwnConnection { buffer_bytes }) = request.extensions().get() {
+            footprint.note_own_connection();
+            footprint.kept().of(*buffer_bytes).keep_until_end();
+        }
         let answer = footprint.clone().enter(|| self.route(request));
         Box::pin(footprint.clone().scope(answer).map_ok(|response| count_response(response, footprint)))
     }
@@ -179,7 +186,8 @@ async fn handle(core: Arc<Core>, authority: &Arc<Authority>, request: Request<Bo
     if let Err(error) = caller.identity().check_may_call(method).and_then(|()| core.levels.check(method)) {
         return wire::refused(&error.into()).into();
     }
-    let place = match core.places.calls.take(&caller).and_then(|place| check_memory(&caller, method).map(|()| place)) {
+    let place = match core.places.calls.take(&caller).and_then(|place| check_memory(&caller, method, 0).map(|()| place))
+    {
         Ok(place) => place,
         Err(error) => {
             core.admission.refused.add(1);
@@ -212,8 +220,8 @@ async fn handle(core: Arc<Core>, authority: &Arc<Authority>, request: Request<Bo
     answer.unwrap_or_else(|status| wire::refused(&status)).into()
 }
 
-/// Refuses a call that asks for data while its caller holds more than its share of the memory.
-fn check_memory(caller: &Caller, method: &Method) -> Result<(), ApiError> {
+/// Refuses a call that asks for data while its caller would hold more than its share of the memory with `more`.
+fn check_memory(caller: &Caller, method: &Method, more: usize) -> Result<(), ApiError> {
     let asks_for_data = matches!(
         method.kind,
         Kind::Read | Kind::Receive | Kind::Session | Kind::Stream | Kind::Call | Kind::CallStream | Kind::PoolStream
@@ -221,7 +229,7 @@ fn check_memory(caller: &Caller, method: &Method) -> Result<(), ApiError> {
     if !asks_for_data || caller.is_continuation || caller.claims.rooms == AccessibleRooms::System {
         return Ok(());
     }
-    caller.footprint.check(0).map_err(ApiError::memory_used)
+    caller.footprint.check(more).map_err(ApiError::memory_used)
 }
 
 async fn answer(
@@ -248,7 +256,15 @@ async fn answer(
     } else {
         place
     };
-    let answer = std::pin::pin!(dispatch(authority, call, method, request.clone()));
+    let answer = std::pin::pin!(async {
+        let response = dispatch(authority, call, method, request.clone()).await?;
+        // Many reads pass the first check together. They have no effect, so their answers can still be refused.
+        let bytes = http_body::Body::size_hint(response.body()).lower() as usize;
+        if method.kind == Kind::Read && bytes >= LARGE_ANSWER_BYTES {
+            check_memory(call.caller, method, bytes)?;
+        }
+        Ok(response)
+    });
     call.core.metering.unary(call.caller, method, &request, answer).await
 }
 

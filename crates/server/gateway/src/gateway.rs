@@ -175,7 +175,9 @@ impl Gateway {
             core.jitter.random_duration_in_ms_range(most - most / 10..most)
         };
         let clients = async {
-            server::serve(entrance.clone(), incoming, max_age, core.options.max_connection_idle, cancel.clone()).await;
+            let GatewayOptions { max_connection_idle, max_connections, .. } = core.options;
+            server::serve(entrance.clone(), incoming, max_age, max_connection_idle, max_connections, cancel.clone())
+                .await;
             finishing.wait().await;
             core.metering.meter().close().await;
         };

@@ -31,6 +31,8 @@ pub struct GatewayOptions {
     pub max_stream_idle: Duration,
     /// Memory for the requests, the waiting output and the caches of all protocols. Default 256 MiB.
     pub memory_bytes: usize,
+    /// Maximum number of HTTP/1 requests and WebSockets of all projects together. By default, only other limits apply.
+    pub max_connections: usize,
     /// Time that a WebSocket may stay open without a valid token. A web page may open the socket long before it opens a
     /// document, and may first have to fetch the token from another server. Default 60 s, as in the Hocuspocus server.
     pub first_token_within: Duration,
@@ -66,6 +68,7 @@ impl Default for GatewayOptions {
             max_connection_idle: Duration::from_secs(620),
             max_stream_idle: Duration::from_secs(45),
             memory_bytes: 256 << 20,
+            max_connections: usize::MAX,
             first_token_within: Duration::from_secs(60),
             min_socket_age: Duration::from_secs(5),
             token_audience: None,

@@ -21,6 +21,7 @@ pub struct Places {
     pub waiting_calls: Limit,
     pub streams: Limit,
     pub sessions: Limit,
+    max_connections: usize,
 }
 
 pub struct Limit {
@@ -38,6 +39,7 @@ impl Places {
             waiting_calls: limit(options.max_waiting_calls, "waiting calls at a gateway", STREAM_RETRY_DELAY),
             streams: limit(options.max_streams, "streams at a gateway", STREAM_RETRY_DELAY),
             sessions: limit(options.max_sessions, "sessions at a gateway", STREAM_RETRY_DELAY),
+            max_connections: options.max_connections,
         }
     }
 
@@ -48,7 +50,8 @@ impl Places {
 
     /// Returns the limit on WebSockets, whose callers are not known at first. Each then needs a stream or a session.
     pub fn max_sockets(&self) -> usize {
-        self.streams.budget.limit() + self.sessions.budget.limit()
+        (self.streams.budget.limit() + self.sessions.budget.limit())
+            .min(self.max_connections.saturating_add(self.max_connections / 2))
     }
 }
 
@@ -60,6 +63,8 @@ impl Limit {
         if caller.claims.rooms == AccessibleRooms::System {
             return Ok(share.charge(1));
         }
+        let counted = caller.footprint.count_connection(share.project(), share.participant(), 1);
+        counted.map_err(ApiError::connections_used)?;
         share.take(1).map_err(|holder| ApiError::share_used(holder, self.name).retry_after(self.retry_delay))
     }
 }

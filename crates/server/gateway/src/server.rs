@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use conclave_budget::cuttable;
 use conclave_network::{HTTP2_FRAME_BYTES, Incoming, Peer};
-use futures::StreamExt;
-use http::header::USER_AGENT;
-use http::{HeaderMap, Request, Response};
+use futures::{StreamExt, TryFutureExt};
+use http::header::{CONNECTION, USER_AGENT};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
@@ -34,8 +34,7 @@ use crate::pool::STREAM_WINDOW_BYTES;
 const MAX_STREAMS: u32 = 4_096;
 /// Limits the unread input of all streams of one HTTP/2 connection.
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
-/// Maximum size of the read buffer and of the write buffer of an HTTP/1 connection, and so of a request's head. No
-/// budget counts the read buffer.
+/// Maximum size of the read buffer and of the write buffer of an HTTP/1 connection, and so of a request's head.
 const HTTP1_BUFFER_BYTES: usize = 128 << 10;
 /// Timeout for a connection's first bytes, and for the headers of an HTTP/1 request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -48,14 +47,28 @@ const NOT_ACCEPTED_PAUSE: Duration = Duration::from_millis(10);
 const PING_INTERVAL: Duration = Duration::from_secs(20);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Size of a read buffer from which its connection counts as costly.
+const GROWN_BUFFER_BYTES: usize = 16 << 10;
+/// Number of ordinary connections that cost as much as one with a full read buffer.
+const GROWN_WEIGHT: usize = 8;
+
+/// Marks a request over HTTP/1.
+#[derive(Clone, Copy)]
+pub struct OwnConnection {
+    /// The size to which its body makes the read buffer grow.
+    pub buffer_bytes: usize,
+}
+
 /// Serves until `cancel` fires, then stops accepting and waits for the open connections to end. `max_age` is called
 /// once per connection, and returns how long that connection may stay open; see
-/// [`GatewayOptions::max_connection_age`](crate::GatewayOptions::max_connection_age).
+/// [`GatewayOptions::max_connection_age`](crate::GatewayOptions::max_connection_age). Beyond `max_kept` connections,
+/// those of HTTP/1 are closed after their answer, because no project's share pays for an idle one.
 pub async fn serve<S>(
     service: S,
     mut incoming: Incoming,
     max_age: impl Fn() -> Duration,
     max_idle: Duration,
+    max_kept: usize,
     cancel: CancellationToken,
 ) where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + Sync + 'static,
@@ -84,12 +97,21 @@ pub async fn serve<S>(
         let handles_goaway = Arc::new(AtomicBool::new(false));
         let noted = handles_goaway.clone();
         let address = connection.peer_address();
-        let service = service.clone();
-        let service = tower::service_fn(move |request: Request<hyper::body::Incoming>| {
+        let (service, open) = (service.clone(), connections.clone());
+        let service = tower::service_fn(move |mut request: Request<hyper::body::Incoming>| {
             if is_from_official_grpc_library(request.headers()) {
                 noted.store(true, Ordering::Relaxed);
             }
-            Peer::of_request(address, request.headers()).scope(S::clone(&service).oneshot(discard_if_unread(request)))
+            let must_close = mark_own_connection(&mut request).is_some_and(|weight| open.len() > max_kept / weight);
+            let peer = Peer::of_request(address, request.headers());
+            peer.scope(S::clone(&service).oneshot(discard_if_unread(request))).map_ok(
+                move |mut response: Response<Body>| {
+                    if must_close && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+                        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+                    }
+                    response
+                },
+            )
         });
         let heard = Arc::new(AtomicUsize::new(0));
         let counted = heard.clone();
@@ -126,6 +148,17 @@ pub async fn serve<S>(
     closing.cancel();
     connections.close();
     connections.wait().await;
+}
+
+/// Returns the weight of the request's connection, or `None` for HTTP/2.
+fn mark_own_connection(request: &mut Request<hyper::body::Incoming>) -> Option<usize> {
+    if request.version() >= Version::HTTP_2 {
+        return None;
+    }
+    let body_bytes = http_body::Body::size_hint(request.body()).upper().unwrap_or(u64::MAX);
+    let buffer_bytes = body_bytes.min(HTTP1_BUFFER_BYTES as u64) as usize;
+    request.extensions_mut().insert(OwnConnection { buffer_bytes });
+    Some(if buffer_bytes < GROWN_BUFFER_BYTES { 1 } else { GROWN_WEIGHT })
 }
 
 /// Returns true if the client uses an official gRPC library. After an HTTP/2 GOAWAY, the official libraries open a new
@@ -188,7 +221,6 @@ fn builder(max_idle: Duration) -> Builder<CuttableStreams> {
 #[cfg(test)]
 mod tests {
     use conclave_network::Connection;
-    use http::StatusCode;
     use http_body_util::BodyExt;
     use hyper::client::conn::http2;
     use hyper_util::rt::TokioExecutor;
@@ -212,7 +244,20 @@ mod tests {
             Ok(Response::new(Body::empty()))
         });
         let incoming = Incoming::Other(connections.boxed());
-        tokio::spawn(serve(service, incoming, || MAX_AGE, MAX_IDLE, CancellationToken::new()))
+        tokio::spawn(serve(service, incoming, || MAX_AGE, MAX_IDLE, 1, CancellationToken::new()))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn connection_with_a_grown_buffer_is_not_kept_while_many_are_open() {
+        let post = |bytes: usize| format!("POST / HTTP/1.1\r\nhost: a\r\ncontent-length: {bytes}\r\n\r\n");
+        for (bytes, is_closed) in [(0, false), (GROWN_BUFFER_BYTES, true)] {
+            let (near, mut far) = duplex(2 * GROWN_BUFFER_BYTES);
+            let _serving = serving(near);
+            far.write_all((post(bytes) + &" ".repeat(bytes)).as_bytes()).await.unwrap();
+            let mut answer = String::new();
+            far.read_to_string(&mut answer).await.unwrap();
+            assert_eq!(answer.contains("connection: close"), is_closed, "{answer}");
+        }
     }
 
     /// Sends `said` on a new connection and returns how long the connection stays open.
@@ -265,6 +310,7 @@ mod tests {
             Incoming::Other(connections.boxed()),
             || MAX_AGE,
             MAX_IDLE,
+            usize::MAX,
             CancellationToken::new(),
         ));
         let requests = [

@@ -104,3 +104,21 @@ fn bytes_count_for_the_address_and_then_for_the_caller_until_their_last_slice_is
     assert_eq!(memory.budget().used(), 0);
     assert!(memory.0.footprints.lock().is_empty());
 }
+
+#[test]
+fn connection_counts_once_and_until_its_request_ends() {
+    let memory = Memory::with_connections(1 << 20, 16);
+    let open = |project: &str, weight: usize| {
+        let footprint = Footprint::new(&memory, None);
+        footprint.note_own_connection();
+        let counted =
+            [1, weight, 1].into_iter().try_for_each(|weight| footprint.count_connection(project, "a", weight));
+        counted.map(|()| footprint)
+    };
+    let greedy = Vec::from_iter(std::iter::from_fn(|| open("greedy", 3).ok()));
+    assert_eq!((greedy.len(), memory.connections().used()), (3, 9));
+    assert!(open("other", 1).is_ok());
+    assert!(Footprint::new(&memory, None).count_connection("greedy", "a", 16).is_ok());
+    drop(greedy);
+    assert_eq!(memory.connections().used(), 0);
+}

@@ -203,6 +203,11 @@ impl ApiError {
         error.retry_after(Duration::from_secs(1))
     }
 
+    /// Error for a `holder` that has its whole share of a gateway's HTTP/1 requests and WebSockets.
+    pub fn connections_used(holder: impl std::fmt::Display) -> Self {
+        ApiError::share_used(holder, "connections of a gateway (gateway.memory_mib)")
+    }
+
     /// Error for a `holder` that has its whole share of a gateway's memory.
     pub fn memory_used(holder: impl std::fmt::Display) -> Self {
         ApiError::share_used(holder, "memory of a gateway (gateway.memory_mib)")

@@ -47,7 +47,7 @@ async fn merge(request: &Request) -> Result<Content> {
 
 async fn read(request: &Request) -> Result<TableData> {
     let format = file_format(request)?;
-    let mut reader = access::read(&request.connection, &request.input.path).await?;
+    let (mut reader, _memory) = access::read(&request.connection, &request.input.path).await?;
     let mut upload = Upload::default();
     while let Some(data) = reader.next().await? {
         upload.write(request, &data).await?;

@@ -131,11 +131,11 @@ impl<'a> Store<'a> {
         Box::pin(sync::state(&self.shared.sync, &actor.project, &actor.client()?, &self.document_name(path))).await
     }
 
-    /// Checks that a URL can serve the path to the caller.
-    pub async fn require_file(&self, path: &str) -> Result<()> {
+    /// Checks that a URL can serve the path to the caller, and returns the file's size.
+    pub async fn require_file(&self, path: &str) -> Result<u64> {
         self.permissions.require(Action::Read, path)?;
         match self.find(path).await? {
-            Some(Entry::File(_)) => Ok(()),
+            Some(Entry::File(file)) => Ok(file.size_bytes),
             Some(Entry::Document(_)) => Err(Error::invalid(format!(
                 "{} is a document, which has no URL: download or describe it",
                 quoted(path)

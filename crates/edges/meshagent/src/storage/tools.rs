@@ -95,17 +95,13 @@ pub(super) async fn invoke(store: &Store<'_>, call: &Call) -> Result<Content> {
 
 async fn read(call: &Call) -> Result<Content> {
     let Read { path, offset } = call.parse()?;
-    let mut file = access::read(&call.connection, &path).await?;
+    let (mut file, _memory) = access::read(&call.connection, &path).await?;
     if file.file().size_bytes > MAX_MESSAGE_BYTES as u64 {
         return Err(Error::invalid(format!(
             "the file has more than {MAX_MESSAGE_BYTES} bytes: use get_file_download_url"
         )));
     }
-    // The file is in memory once as bytes, and once as text or as the answer.
-    let (footprint, size_bytes) = (&call.connection.footprint, file.file().size_bytes as usize);
-    footprint.wait_for_room(3 * size_bytes).await;
-    let _memory = footprint.kept().of(2 * size_bytes);
-    let mut bytes = Vec::with_capacity(size_bytes);
+    let mut bytes = Vec::with_capacity(file.file().size_bytes as usize);
     while let Some(piece) = file.next().await? {
         bytes.extend_from_slice(&piece);
     }

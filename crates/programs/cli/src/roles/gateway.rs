@@ -48,6 +48,7 @@ pub(super) fn options(config: &GatewayConfig, network: Network) -> Result<Gatewa
         metrics: config.metrics,
         max_connection_idle: config.idle_timeout,
         memory_bytes: config.memory_bytes.unwrap_or_else(|| crate::memory::default_gateway_bytes(1)),
+        max_connections: crate::memory::gateway_connections(config.memory_bytes),
         token_audience: config.token_audience.clone(),
         objects: open_objects(config.object_store.as_ref())?,
         network,

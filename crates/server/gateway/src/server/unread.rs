@@ -102,7 +102,14 @@ mod tests {
                 conclave_network::Incoming::Other(stream::iter([connection]).chain(stream::pending()).boxed());
             let refuse = tower::service_fn(async |_: Request<Body>| Ok(Response::new(Body::empty())));
             let age = Duration::from_secs(600);
-            tokio::spawn(crate::server::serve(refuse, incoming, move || age, age, CancellationToken::new()));
+            tokio::spawn(crate::server::serve(
+                refuse,
+                incoming,
+                move || age,
+                age,
+                usize::MAX,
+                CancellationToken::new(),
+            ));
             let mut client = Client(far);
             client.0.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
             client.send(SETTINGS, 0, 0, &[]).await;

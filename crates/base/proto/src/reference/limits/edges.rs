@@ -9,7 +9,8 @@ const GATEWAY: Section = Section {
     title: "Gateways",
     notes: &[
         "The first four are limits for one participant, to which others may add 60%.",
-        "The memory of a gateway is [`gateway.memory_mib`](options.md).",
+        "The memory of a gateway is [`gateway.memory_mib`](options.md). If that is set, or its container has a limit, it \
+         takes one HTTP/1 request or WebSocket for each 24 KiB of it, and a MeshAgent socket counts as three.",
         "Beyond its [share](tenants.md#shares) of these, a caller gets `OVERLOADED`.",
     ],
     crates: &[

@@ -69,7 +69,7 @@ pub(super) async fn presign(shared: &Shared, head: &Parts, body: &mut Body) -> A
     }
     let method = method.as_deref().unwrap_or("GET");
     match method {
-        "GET" | "HEAD" => store.require_file(path).await?,
+        "GET" | "HEAD" => store.require_file(path).await.map(drop)?,
         "PUT" => {}
         _ => return Err(Failure::invalid("method must be GET, HEAD or PUT: delete a file with a credential")),
     }
