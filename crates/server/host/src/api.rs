@@ -45,6 +45,7 @@ mod uploads;
 
 mod cancel_as_error;
 mod counted;
+mod message_body;
 mod shed;
 
 pub use services::add_services;

@@ -14,7 +14,7 @@ use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::context::Context;
-use super::counted::counted;
+use super::counted::counted_stream;
 use super::handler::{self, Admitted, Handler, Opening, StreamHandler};
 use super::turns;
 use crate::events::feed::stream::Marks;
@@ -109,7 +109,7 @@ impl PublicApi {
             let _ = (&held, &places);
             element.map(Into::into)
         });
-        Ok(counted(Box::pin(responses), output))
+        Ok(counted_stream(responses, output))
     }
 }
 

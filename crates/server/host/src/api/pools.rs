@@ -12,7 +12,7 @@ use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::calls::PublicApi;
-use super::counted::counted;
+use super::counted::counted_stream;
 use crate::faults::Fault;
 use crate::memory::CONNECTION_BYTES;
 use crate::pools::Selection;
@@ -60,7 +60,7 @@ impl HostPoolService for PublicApi {
                 let _ = draw.responses.send(Err(fault.into())).await;
             }
         });
-        Ok(counted(Box::pin(ReceiverStream::new(body)), output))
+        Ok(counted_stream(ReceiverStream::new(body), output))
     }
 
     async fn survey_pool(&self, request: Request<GetPoolRequest>) -> Result<Response<SurveyPoolResponse>, Status> {

@@ -27,7 +27,7 @@ use tower::{ServiceExt, service_fn};
 use super::bundles::Bundles;
 use super::calls::PublicApi;
 use super::cancel_as_error::PeerCancellationAsStreamError;
-use super::counted::{CountOutput, counted};
+use super::counted::{CountOutput, count_output, counted};
 use super::encoded::{self, BytesCodec, Start};
 use super::handler::StreamHandler;
 use super::shed::Shed;
@@ -89,7 +89,7 @@ async fn serve(api: PublicApi, request: http::Request<Body>) -> Result<http::Res
         Some(Serve::Stream(open)) => open(&api, request).await,
         None => Status::unimplemented("").into_http(),
     };
-    Ok(api.serving.memory.count_output(response))
+    Ok(count_output(&api.serving.memory, response))
 }
 
 async fn serve_unary(api: &PublicApi, start: Start, request: http::Request<Body>) -> http::Response<Body> {

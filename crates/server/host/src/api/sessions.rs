@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::calls::PublicApi;
 use super::context::Context;
-use super::counted::counted;
+use super::counted::counted_stream;
 use super::session::{CallPort, Handshake, Session, attach, outbound};
 use crate::faults::{self, Fault};
 use crate::memory::CONNECTION_BYTES;
@@ -56,7 +56,7 @@ impl SessionService for PublicApi {
         drop(resuming);
         let running = session.run(Box::pin(inbound)).map(move |()| drop(memory));
         ctx.shard.spawn(workers::on_behalf_of(ctx.claims.project.clone(), running));
-        Ok(counted(Box::pin(replies), output))
+        Ok(counted_stream(replies, output))
     }
 
     async fn get_limits(
