@@ -419,7 +419,7 @@ pub const OWNED: [(&str, &[&str]); 41] = [
     ("yrs", &["conclave-document"]),
     ("lettre", &["conclave-mail"]),
     ("mail-builder", &["conclave-mail"]),
-    ("mail-parser", &["conclave-mail"]),
+    ("mail-parser", &["conclave-mail", "conclave-tables"]),
     ("smtp-proto", &["conclave-mail"]),
     ("bollard", &["conclave-backends"]),
     ("kube", &["conclave-backends"]),
