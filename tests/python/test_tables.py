@@ -12,8 +12,9 @@ from tables.documents import TestDocuments
 from tables.migrations import TestMigrations
 from tables.queries import TestQueries
 from tables.round_trips import TestRoundTrips
+from tables.statements import TestStatements
 
-__all__ = ["TestDocuments", "TestMigrations", "TestQueries", "TestRoundTrips"]
+__all__ = ["TestDocuments", "TestMigrations", "TestQueries", "TestRoundTrips", "TestStatements"]
 
 
 @pytest.fixture(scope="module")

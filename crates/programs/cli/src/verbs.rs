@@ -34,6 +34,7 @@ mod events;
 mod failure;
 pub mod files;
 mod history;
+mod imports;
 mod jobs;
 mod made;
 mod memory;

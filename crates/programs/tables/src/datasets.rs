@@ -17,14 +17,12 @@ mod schema;
 mod values;
 
 // DataFusion.
+mod dialect;
 mod expression;
-mod integers;
 mod json;
-mod numbers;
 mod provider;
 mod pushdown;
 mod session;
-mod times;
 
 // Indexes.
 mod graph;

@@ -35,7 +35,7 @@ pub enum SqlCommand {
         table: String,
         /// File to read; `-` reads standard input
         file: PathBuf,
-        /// csv, tsv, json, jsonl or parquet, with options as in `csv;decimal=comma`; by default from the extension
+        /// csv, tsv, json, jsonl, xlsx, ods, zip or parquet, with options as in `csv;date=dmy`; by default the extension
         #[arg(long)]
         format: Option<String>,
         /// Empty a table that has a key and the file's columns, and drop any other first

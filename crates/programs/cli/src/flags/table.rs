@@ -161,8 +161,8 @@ pub struct ImportArgs {
     pub target: TableArgs,
     /// File with the rows; `-` for standard input
     pub file: PathBuf,
-    /// csv, tsv, jsonl, json, parquet, feather or arrow, with options as in `csv;decimal=comma`; by default the
-    /// extension
+    /// csv, tsv, jsonl, json, xlsx, ods, zip, parquet, feather or arrow, with options as in `csv;date=dmy`; by default
+    /// the extension
     #[arg(long)]
     pub format: Option<String>,
     /// Update the rows that have the same value in this column; may be repeated
@@ -171,7 +171,7 @@ pub struct ImportArgs {
     /// Add the columns that the table lacks, and widen those that the rows do not fit
     #[arg(long, conflicts_with = "replace")]
     pub evolve: bool,
-    /// Replace the table's columns and rows with those of the file, and drop its indexes
+    /// Replace the table's columns and rows with those of the file
     #[arg(long, conflicts_with = "merge_on")]
     pub replace: bool,
 }

@@ -5,12 +5,13 @@ mod statements;
 use std::fs::File;
 use std::path::Path;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
 use conclave_proto::v1::import_sql_rows_request::Mode;
 use conclave_proto::v1::{self, Database};
 use serde_json::{Value, json};
 
+use super::imports::{format_of, print_report};
 use super::{access_output, rooms};
 use crate::flags::{DatabaseArgs, Output, SqlCommand};
 
@@ -38,8 +39,9 @@ pub async fn run(client: &Client, output: Output, command: SqlCommand) -> Result
             let mode = i32::from(if replace { Mode::Replace } else { Mode::Unspecified });
             let request =
                 v1::ImportSqlRowsRequest { name: name(&target), table, format, spool, mode, ..Default::default() };
-            let changes = client.call(request).await?.changes;
-            access_output::one(output, &["changes"], vec![json!(changes)])
+            let done = client.call(request).await?;
+            print_report(done.report);
+            access_output::one(output, &["changes"], vec![json!(done.changes)])
         }
         SqlCommand::Backup { target, file } => {
             let size_bytes = backup(client, &target, &file).await?;
@@ -83,14 +85,6 @@ fn check_no_log_beside(path: &Path) -> Result<()> {
     let has_log = std::fs::metadata(&log).is_ok_and(|log| log.len() > 0);
     ensure!(!has_log, "{log} holds further changes: close the database, or copy it with sqlite3's .backup");
     Ok(())
-}
-
-fn format_of(path: &Path) -> Result<String> {
-    Ok(match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
-        Some(format @ ("csv" | "tsv" | "json" | "jsonl" | "parquet" | "feather")) => format.into(),
-        Some("ndjson") => "jsonl".into(),
-        _ => bail!("the name {} does not tell the format: add --format", path.display()),
-    })
 }
 
 fn name(target: &DatabaseArgs) -> String {

@@ -3,9 +3,7 @@
 mod reads;
 mod writes;
 
-use std::path::Path;
-
-use anyhow::{Context, Result};
+use anyhow::Result;
 use conclave_client::Client;
 use conclave_proto::v1;
 use conclave_proto::v1::table_index::{Kind, Metric};
@@ -154,9 +152,4 @@ fn locate(target: &TableArgs) -> (String, String) {
 
 fn metric(name: Option<String>) -> i32 {
     name.and_then(|name| Metric::from_str_name(&format!("METRIC_{}", name.to_uppercase()))).map_or(0, i32::from)
-}
-
-fn format_of(path: &Path) -> Result<String> {
-    let extension = path.extension().map(|extension| extension.to_string_lossy().to_lowercase());
-    extension.with_context(|| format!("the name {} does not tell the format: add --format", path.display()))
 }

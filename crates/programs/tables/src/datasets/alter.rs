@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow_schema::Field;
-use conclave_proto::v1::{AlterTableRequest, AlterTableResponse, CreateTableIndexRequest, TableAssignment, TableIndex};
+use conclave_proto::v1::{AlterTableRequest, AlterTableResponse, TableAssignment, TableIndex};
 
 use super::change::Change;
 use super::expression::Expression;
@@ -38,9 +38,7 @@ pub fn alter(store: &mut Store, request: AlterTableRequest) -> Result<AlterTable
             change.fill(&converted, &rows.ids, rows.batch.column(0))?;
         }
         let own = old_indexes.iter().filter(|index| index.column.id == columns[position].id);
-        carried.extend(own.filter_map(|index| {
-            indexes::complete(TableIndex { column: wanted.name.clone(), ..index.description.clone() }, &converted).ok()
-        }));
+        carried.extend(own.map(|index| TableIndex { column: wanted.name.clone(), ..index.description.clone() }));
         columns[position] = converted;
     }
     for field in schema::of_request(&request.add_columns, &request.add_arrow_schema)?.fields() {
@@ -54,11 +52,8 @@ pub fn alter(store: &mut Store, request: AlterTableRequest) -> Result<AlterTable
     }
     change.set_schema(columns, table.metadata.clone())?;
     let version = change.finish(store, "alter")?;
-    // Without its index, a vector search would change its metric.
-    for index in carried {
-        let (name, branch) = (request.name.clone(), request.branch.clone());
-        indexes::create(store, CreateTableIndexRequest { name, branch, index: Some(index), ..Default::default() })?;
-    }
+    let altered = Table::named(store, &request.name, &request.branch)?;
+    indexes::carry(store, &altered, carried)?;
     Ok(AlterTableResponse { version })
 }
 

@@ -1,11 +1,12 @@
 //! Creates, describes, lists, renames and deletes tables.
 
-use arrow_schema::Schema;
+use arrow_schema::{DataType, Schema};
 use conclave_proto::time::timestamp;
 use conclave_proto::v1::create_table_request::Mode;
+use conclave_proto::v1::table_index::Kind;
 use conclave_proto::v1::{
     self, CreateTableRequest, CreateTableResponse, DeleteTableRequest, DeleteTableResponse, GetTableRequest,
-    GetTableResponse, ListTablesRequest, ListTablesResponse, RenameTableRequest, RenameTableResponse,
+    GetTableResponse, ImportReport, ListTablesRequest, ListTablesResponse, RenameTableRequest, RenameTableResponse,
 };
 use conclave_types::Timestamp;
 
@@ -15,6 +16,7 @@ use super::evolution::Evolution;
 use super::keys::{self, Address};
 use super::table::{Column, Table, uid};
 use super::{indexes, merge, schema, writes};
+use crate::formats::Omitted;
 use crate::{Error, Family, Head, Need, Result, Store};
 
 pub fn create(store: &mut Store, request: CreateTableRequest) -> Result<CreateTableResponse> {
@@ -23,15 +25,20 @@ pub fn create(store: &mut Store, request: CreateTableRequest) -> Result<CreateTa
     let mut schema = schema::of_request(&request.columns, &request.arrow_schema)?;
     if mode == Mode::Append && address.head(store).is_ok() {
         let table = Table::open(store, &address)?;
-        let (version, row_count) = merge::write(store, &table, request.rows, &[], Evolution::Untyped)?;
-        return Ok(CreateTableResponse { version, row_count });
+        let done = merge::write(store, &table, request.rows, &[], Evolution::Untyped)?;
+        return Ok(CreateTableResponse { version: done.version, row_count: done.row_count, report: done.report });
     }
-    let (found, batches) = data::read(store, request.rows, &schema)?;
+    let mut report = ImportReport::default();
+    let (found, batches) = data::read(store, request.rows, &schema, Omitted::Null, &mut report)?;
     if schema.fields().is_empty() {
         schema = Schema::clone(&found);
+        if mode == Mode::Replace && address.head(store).is_ok() {
+            keep_sizes_of_vectors(&Table::open(store, &address)?, &mut schema)?;
+        }
     }
     schema.metadata.extend(request.metadata);
-    create_with(store, &address, mode, &schema, batches)
+    let created = create_with(store, &address, mode, &schema, batches)?;
+    Ok(CreateTableResponse { report: data::with_types_of(&Table::open(store, &address)?, report), ..created })
 }
 
 pub fn create_with(
@@ -50,14 +57,18 @@ pub fn create_with(
         (true, Mode::Keep) => {
             return Ok(CreateTableResponse {
                 version: Table::open(store, address)?.version.number as u64,
-                row_count: 0,
+                ..Default::default()
             });
         }
     };
+    let carried = indexes::all(&table)?.into_iter().map(|index| index.description);
     let mut change = Change::begin(store, &table);
     start_over(&table, &mut change, schema)?;
     let row_count = writes::each_batch(store, batches, &mut |batch| change.insert_all(batch))?;
-    Ok(CreateTableResponse { version: change.finish(store, operation)?, row_count })
+    let version = change.finish(store, operation)?;
+    let table = Table::open(store, address)?;
+    indexes::carry(store, &table, carried)?;
+    Ok(CreateTableResponse { version, row_count, report: None })
 }
 
 pub fn get(store: &mut Store, request: GetTableRequest) -> Result<GetTableResponse> {
@@ -112,6 +123,18 @@ pub fn rename(store: &mut Store, request: RenameTableRequest) -> Result<RenameTa
     }
     store.rename(&from.key(), &to.key())?;
     Ok(RenameTableResponse {})
+}
+
+/// JSON has no lists of a fixed size, which a vector index needs.
+fn keep_sizes_of_vectors(old: &Table, schema: &mut Schema) -> Result<()> {
+    let indexed = indexes::of_kind(old, Kind::Vector)?;
+    let fields = schema.fields.iter().map(|field| {
+        let is_list = matches!(field.data_type(), DataType::List(item) if item.data_type().is_numeric());
+        let index = indexed.iter().find(|index| is_list && index.column.name() == field.name());
+        index.map_or(field, |index| &index.column.field).clone()
+    });
+    schema.fields = fields.collect();
+    Ok(())
 }
 
 /// Removes all rows and sets the columns. One with the same name and type as before keeps its indexes.

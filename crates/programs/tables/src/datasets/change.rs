@@ -1,12 +1,12 @@
 //! Writes the next version of a table.
 
-use arrow_array::{ArrayRef, RecordBatch};
+use arrow_array::{Array, ArrayRef, RecordBatch};
 use arrow_schema::{FieldRef, Metadata};
 use rusqlite::types::Value;
 use rusqlite::{params, params_from_iter};
 
 use super::table::{Column, Table, Version, home, position};
-use super::{cells, data, indexes, scan, schema, versions};
+use super::{cells, data, indexes, losses, scan, schema, versions};
 use crate::{Error, Result, Store};
 
 /// Maximum number of columns of all kept versions together. SQLite allows 2,000.
@@ -18,6 +18,7 @@ pub struct Change {
     before: Version,
     statements: Statements,
     encode: fn(&ArrayRef) -> Result<Vec<Value>>,
+    remembers_indexes: bool,
 }
 
 /// The SQL for one row of the current columns.
@@ -48,7 +49,8 @@ impl Change {
         let mut table = newest.clone();
         table.version.number += 1;
         let encode = if store.has_level_4() { cells::encode } else { cells::encode_for_level_3 };
-        Change { table, before: newest.version, statements: Statements::new(&newest.columns), encode }
+        let statements = Statements::new(&newest.columns);
+        Change { table, before: newest.version, statements, encode, remembers_indexes: store.has_level_5() }
     }
 
     /// Returns the version that is being written.
@@ -90,7 +92,7 @@ impl Change {
             return Ok(());
         }
         for dropped in self.table.columns.iter().filter(|old| columns.iter().all(|column| column.id != old.id)) {
-            indexes::remove_of_column(&self.table, dropped)?;
+            indexes::remove_of_column(&self.table, dropped, self.remembers_indexes)?;
         }
         let ids: serde_json::Value = columns.iter().map(|column| column.id).collect();
         self.statements = Statements::new(&columns);
@@ -118,7 +120,11 @@ impl Change {
             if patch.values_of(position).is_some() {
                 return Err(schema::bad_column(field, "is given twice"));
             }
-            patch.0.push((position, (self.encode)(&schema::conform(array, &self.table.columns[position].field)?)?));
+            let column = &self.table.columns[position].field;
+            if losses::is_number_as_time(array.data_type(), column.data_type()) && array.null_count() < array.len() {
+                return Err(schema::bad_column(column, losses::NUMBER_AS_TIME));
+            }
+            patch.0.push((position, (self.encode)(&schema::conform(array, column)?)?));
         }
         Ok(patch)
     }

@@ -10,11 +10,12 @@ use arrow_ipc::reader::StreamReader;
 use arrow_ipc::writer::{IpcWriteOptions, StreamWriter};
 use arrow_schema::{Field, Schema, SchemaRef};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::{TableData, TableRecord, TableRecords};
+use conclave_proto::v1::{ImportReport, TableData, TableRecord, TableRecords};
 use datafusion::arrow::compute::concat_batches;
 use prost::Message;
 
 use super::scan::MAX_BATCH_ROWS;
+use super::table::Table;
 use super::values;
 use crate::formats::Omitted;
 use crate::{Error, Result, Spool, Store, formats};
@@ -32,15 +33,12 @@ const IPC_ALIGNMENT: usize = 8;
 pub type Batches = Box<dyn Iterator<Item = Result<RecordBatch>>>;
 
 /// Decodes rows. Formats without exact types take them from the columns of `known`.
-pub fn read(store: &mut Store, rows: Option<TableData>, known: &Schema) -> Result<(SchemaRef, Batches)> {
-    read_with(store, rows, known, Omitted::Null)
-}
-
-pub fn read_with(
+pub fn read(
     store: &mut Store,
     rows: Option<TableData>,
     known: &Schema,
     omitted: Omitted,
+    report: &mut ImportReport,
 ) -> Result<(SchemaRef, Batches)> {
     let Some(rows) = rows.filter(|rows| !rows.data.is_empty() || !rows.spool.is_empty()) else {
         return Ok((Arc::new(Schema::empty()), Box::new(std::iter::empty())));
@@ -56,8 +54,18 @@ pub fn read_with(
     };
     match or_default(&rows.format) {
         RECORDS => read_records(&read_bounded(spool.into_file()?)?, known, omitted),
-        format => formats::decode(format, spool.into_file()?, known, omitted),
+        format => formats::decode(format, spool.into_file()?, known, omitted, report),
     }
+}
+
+/// Gives a report the types in which the rows were stored. Returns `None` if it says nothing.
+pub fn with_types_of(table: &Table, mut report: ImportReport) -> Option<ImportReport> {
+    for reported in &mut report.columns {
+        if let Some(column) = table.columns.iter().find(|column| column.name() == reported.name) {
+            reported.data_type = column.data_type().to_string();
+        }
+    }
+    (report != ImportReport::default()).then_some(report)
 }
 
 /// Encodes a result. In the format `arrow`, even an empty result has a part, which carries the schema.

@@ -19,7 +19,7 @@ use datafusion::sql::sqlparser::ast;
 use super::pushdown::Condition;
 use super::scan::{Among, Scan};
 use super::table::{Column, Table};
-use super::{numbers, schema, session, values};
+use super::{dialect, schema, session, values};
 use crate::{Error, Result};
 
 /// Never holds a table, so all calls can share it.
@@ -49,10 +49,8 @@ impl Expression {
             return Err(Error::sql(format!("{field} has the unexpected word {alias} at its end")));
         }
         keep_case_of_columns(table, &mut parsed.expr);
-        numbers::keep_digits(&mut parsed.expr);
         let schema = Arc::new(DFSchema::try_from(table.schema())?);
-        let logical = numbers::as_written(state.create_logical_expr_from_sql_expr(parsed, &schema)?, &schema)?.data;
-        let logical = numbers::for_column(logical, &schema, target);
+        let logical = dialect::plan_expression(&state, parsed, &schema, target)?;
         let simplifier = ExprSimplifier::new(
             SimplifyContext::builder()
                 .with_schema(schema.clone())

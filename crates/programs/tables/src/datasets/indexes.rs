@@ -24,16 +24,20 @@ pub struct Index {
     pub description: TableIndex,
 }
 
+impl Index {
+    /// Names are unique, and a second index of the same kind on a column would serve nothing.
+    fn excludes(&self, other: &TableIndex, column: &Column) -> bool {
+        self.description.index == other.index || (self.column == *column && self.description.kind == other.kind)
+    }
+}
+
 pub fn create(store: &mut Store, request: CreateTableIndexRequest) -> Result<CreateTableIndexResponse> {
     let table = Table::named(store, &request.name, &request.branch)?;
     let wanted = request.index.unwrap_or_default();
     let column = table.column("index.column", &wanted.column)?.clone();
     let description = complete(wanted, &column)?;
     for old in all(&table)? {
-        // A second index of the same kind on a column would serve nothing.
-        if old.description.index == description.index
-            || (old.column == column && old.description.kind == description.kind)
-        {
+        if old.excludes(&description, &column) {
             if !request.replace {
                 return Err(Error::exists(format!(
                     "the index {:?} of the column {:?}",
@@ -44,21 +48,66 @@ pub fn create(store: &mut Store, request: CreateTableIndexRequest) -> Result<Cre
             remove(&table, &old)?;
         }
     }
-    if all(&table)?.len() >= MAX_INDEXES {
+    Ok(CreateTableIndexResponse { index: Some(build(store, &table, column, description)?) })
+}
+
+/// Builds indexes again whose columns were replaced, where a column of their name can have them.
+///
+/// Fails if vectors would lose their index, because a search would then silently change its metric.
+pub fn carry(store: &mut Store, table: &Table, wanted: impl IntoIterator<Item = TableIndex>) -> Result<()> {
+    for wanted in wanted {
+        let Some(column) = table.columns.iter().find(|column| column.name() == wanted.column) else { continue };
+        if all(table)?.iter().any(|index| index.excludes(&wanted, column)) {
+            continue;
+        }
+        match complete(wanted.clone(), column) {
+            Ok(description) => drop(build(store, table, column.clone(), description)?),
+            Err(_) if wanted.kind() == Kind::Vector && vector::is_searchable(column) => {
+                let problem = format!("would lose the index {:?} and its metric", wanted.index);
+                return Err(bad_column(&column.field, format!("{problem}; keep its fixed size, or delete the index")));
+            }
+            Err(_) => {}
+        }
+    }
+    Ok(())
+}
+
+/// Returns the indexes that ended with the columns of this version.
+pub fn dropped(table: &Table) -> Result<Vec<TableIndex>> {
+    if !has_dropped(table)? {
+        return Ok(Vec::new());
+    }
+    Ok(Vec::from_iter(read(table, "dropped_indexes")?.into_iter().map(|index| index.description)))
+}
+
+/// Forgets the dropped indexes of a column that is back, or that no version has any more.
+pub fn forget_dropped(table: &Table, column_id: i64) -> Result<()> {
+    if has_dropped(table)? {
+        table.execute("DELETE FROM dropped_indexes WHERE column_id = ?1", [column_id])?;
+    }
+    Ok(())
+}
+
+fn has_dropped(table: &Table) -> Result<bool> {
+    Ok(!table.integers("SELECT 1 FROM sqlite_schema WHERE name = 'dropped_indexes'", [])?.is_empty())
+}
+
+fn build(store: &mut Store, table: &Table, column: Column, description: TableIndex) -> Result<TableIndex> {
+    if all(table)?.len() >= MAX_INDEXES {
         return Err(Error::limit("indexes", format!("a table has at most {MAX_INDEXES} indexes; delete one")));
     }
     table.execute("INSERT INTO indexes VALUES (NULL, ?1, ?2)", params![column.id, description.encode_to_vec()])?;
     let id = table.database.lock().last_insert_rowid();
     let index = Index { id, column, description };
     match index.description.kind() {
-        Kind::Text => text::create(store, &table, &index)?,
-        Kind::Vector => graph::refresh(store, &table, &index)?,
+        Kind::Text => text::create(store, table, &index)?,
+        Kind::Vector => graph::refresh(store, table, &index)?,
         Kind::Scalar if is_comparable(&index.column) => {
             table.execute(&format!("CREATE INDEX by_c{0} ON narrow (c{0})", index.column.id), [])?;
         }
         Kind::Scalar | Kind::Unspecified => {}
     }
-    Ok(CreateTableIndexResponse { index: Some(index.description) })
+    Ok(index.description)
 }
 
 pub fn delete(store: &mut Store, request: DeleteTableIndexRequest) -> Result<DeleteTableIndexResponse> {
@@ -70,8 +119,13 @@ pub fn delete(store: &mut Store, request: DeleteTableIndexRequest) -> Result<Del
 
 /// Returns the indexes of the version's columns.
 pub fn all(table: &Table) -> Result<Vec<Index>> {
+    read(table, "indexes")
+}
+
+fn read(table: &Table, list: &str) -> Result<Vec<Index>> {
     let connection = table.database.lock();
-    let mut statement = connection.prepare_cached("SELECT id, column_id, description FROM indexes ORDER BY id")?;
+    let mut statement =
+        connection.prepare_cached(&format!("SELECT id, column_id, description FROM {list} ORDER BY id"))?;
     let mut rows = statement.query([])?;
     let mut indexes = Vec::new();
     while let Some(row) = rows.next()? {
@@ -97,7 +151,12 @@ pub fn update(store: &mut Store, before: &Table, table: &Table) -> Result<()> {
     of_kind(table, Kind::Text)?.iter().try_for_each(|index| text::update(store, before, table, index))
 }
 
-pub fn remove_of_column(table: &Table, column: &Column) -> Result<()> {
+/// With `remembers`, their descriptions stay for a restore of the column.
+pub fn remove_of_column(table: &Table, column: &Column, remembers: bool) -> Result<()> {
+    if remembers && all(table)?.iter().any(|index| index.column.id == column.id) {
+        table.execute("CREATE TABLE IF NOT EXISTS dropped_indexes (id, column_id, description)", [])?;
+        table.execute("INSERT INTO dropped_indexes SELECT * FROM indexes WHERE column_id = ?1", [column.id])?;
+    }
     merge::remove_key_indexes(table, column)?;
     all(table)?.iter().filter(|index| index.column.id == column.id).try_for_each(|index| remove(table, index))
 }
@@ -114,7 +173,7 @@ fn remove(table: &Table, index: &Index) -> Result<()> {
 }
 
 /// Checks a description, and fills in its defaults.
-pub fn complete(mut index: TableIndex, column: &Column) -> Result<TableIndex> {
+fn complete(mut index: TableIndex, column: &Column) -> Result<TableIndex> {
     if index.index.len().max(index.label.len()) > MAX_NAME_BYTES {
         return Err(Error::invalid("index", format!("must have a name and a label of at most {MAX_NAME_BYTES} bytes")));
     }

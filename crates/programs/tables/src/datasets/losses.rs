@@ -8,6 +8,13 @@ use arrow_schema::{DataType, Field, TimeUnit};
 use super::schema::{bad_column, cast, conform};
 use crate::Result;
 
+pub const NUMBER_AS_TIME: &str = "takes no number, whose unit is unknown; send a time or its text, or use to_timestamp";
+
+pub fn is_number_as_time(given: &DataType, column: &DataType) -> bool {
+    use DataType::{Date32, Date64, Time32, Time64, Timestamp};
+    given.is_numeric() && matches!(column, Timestamp(..) | Date32 | Date64 | Time32(_) | Time64(_))
+}
+
 /// Returns the type in which the values for a column must be read, so that [`check`] can see a loss.
 pub fn finer_type(column: &DataType, is_key: bool) -> Option<DataType> {
     match column {

@@ -2,7 +2,7 @@
 
 use arrow_array::RecordBatch;
 use arrow_schema::{Field, Schema};
-use conclave_proto::v1::{MergeTableRowsRequest, MergeTableRowsResponse, TableData};
+use conclave_proto::v1::{ImportReport, MergeTableRowsRequest, MergeTableRowsResponse, TableData};
 use rusqlite::params_from_iter;
 
 use super::change::Change;
@@ -31,18 +31,16 @@ pub fn merge(store: &mut Store, request: MergeTableRowsRequest) -> Result<MergeT
     let exists = address.head(store).is_ok();
     let table = if exists { Table::open(store, &address)? } else { Table::create(store, &address)? };
     let evolution = if request.evolve || !exists { Evolution::All } else { Evolution::Untyped };
-    let (version, row_count) = write(store, &table, request.rows, &request.key_columns, evolution)?;
-    Ok(MergeTableRowsResponse { version, row_count })
+    write(store, &table, request.rows, &request.key_columns, evolution)
 }
 
-/// Returns the newest version, and the number of given rows.
 pub fn write(
     store: &mut Store,
     table: &Table,
     rows: Option<TableData>,
     keys: &[String],
     evolution: Evolution,
-) -> Result<(u64, u64)> {
+) -> Result<MergeTableRowsResponse> {
     let omitted = if keys.is_empty() { Omitted::Null } else { Omitted::Absent };
     let known = evolution.known_types(table, rows.as_ref().map_or("", |rows| &rows.format))?;
     let is_key = |name: &str| keys.iter().any(|key| key.eq_ignore_ascii_case(name));
@@ -50,7 +48,8 @@ pub fn write(
         Some(finer) => Field::new(field.name(), finer, true),
         None => Field::clone(field),
     });
-    let (given, batches) = data::read_with(store, rows, &Schema::new(Vec::from_iter(finer)), omitted)?;
+    let mut report = ImportReport::default();
+    let (given, batches) = data::read(store, rows, &Schema::new(Vec::from_iter(finer)), omitted, &mut report)?;
     let mut change = Change::begin(store, table);
     evolution.apply(store, table, &mut change, &given)?;
     let key = (!keys.is_empty()).then(|| Key::prepare(change.table(), keys, &given)).transpose()?;
@@ -63,7 +62,9 @@ pub fn write(
             None => change.insert_all(batch),
         }
     })?;
-    Ok((change.finish(store, if key.is_some() { "merge" } else { "insert" })?, row_count))
+    let report = data::with_types_of(change.table(), report);
+    let version = change.finish(store, if key.is_some() { "merge" } else { "insert" })?;
+    Ok(MergeTableRowsResponse { version, row_count, report })
 }
 
 pub fn remove_key_indexes(table: &Table, column: &Column) -> Result<()> {

@@ -23,7 +23,7 @@ use super::provider::Provider;
 use super::schema::ROW_ID;
 use super::session::{self, Execution};
 use super::table::Table;
-use super::{catalog, data, numbers, values};
+use super::{catalog, data, dialect, values};
 use crate::{Error, Family, Need, Result, Store};
 
 /// Maximum number of tables in a statement. All of them are open at once.
@@ -59,10 +59,7 @@ pub fn query(store: &mut Store, request: QueryTablesRequest) -> Result<QueryTabl
 impl Query<'_> {
     /// Registers the tables that the statement names, and plans it.
     fn plan(&mut self, context: &SessionContext) -> Result<LogicalPlan> {
-        let mut statement = self.state.sql_to_statement(&self.request.sql, &Dialect::Generic)?;
-        if let Statement::Statement(standard) = &mut statement {
-            numbers::keep_digits(standard);
-        }
+        let statement = self.state.sql_to_statement(&self.request.sql, &Dialect::Generic)?;
         let provide = provider_for(&statement)?;
         let references = self.state.resolve_table_references(&statement)?;
         if references.len() > MAX_TABLES {
@@ -79,9 +76,10 @@ impl Query<'_> {
                     .register_table(reference, Arc::new(provide(Table::open(self.store, &address)?.at(version)?)))?;
             }
         }
-        let plan = futures::executor::block_on(Box::pin(self.state.statement_to_plan(statement)))?;
         let parameters = parameters(&self.request)?;
-        Ok(numbers::plan_as_written(if parameters.is_empty() { plan } else { plan.with_param_values(parameters)? })?)
+        let bind =
+            |plan: LogicalPlan| if parameters.is_empty() { Ok(plan) } else { plan.with_param_values(parameters) };
+        Ok(dialect::plan(&self.state, statement, bind)?)
     }
 
     fn read(&mut self, plan: &LogicalPlan) -> Result<QueryTablesResponse> {

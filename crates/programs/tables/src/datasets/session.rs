@@ -16,7 +16,7 @@ use futures::StreamExt;
 use tokio::runtime::{Builder, Runtime};
 
 use super::scan::MAX_BATCH_ROWS;
-use super::{json, numbers};
+use super::{dialect, json};
 use crate::{Error, Result};
 
 const MAX_SQL_BYTES: usize = 256 << 10;
@@ -38,9 +38,9 @@ pub fn context() -> Result<SessionContext> {
     config.options_mut().optimizer.expand_views_at_output = true;
     // Without a zone, `now()` would count as a local time of the column that it meets.
     config.options_mut().execution.time_zone = Some("+00:00".parse()?);
-    let context = SessionContext::new_with_config_rt(config, environment);
+    let mut context = SessionContext::new_with_config_rt(config, environment);
     json::register(&context);
-    numbers::register(&context);
+    dialect::register(&mut context)?;
     Ok(context)
 }
 

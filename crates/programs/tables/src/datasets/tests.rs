@@ -11,6 +11,7 @@ macro_rules! call {
     };
 }
 
+mod dialect;
 mod evolution;
 mod exactness;
 mod history;

@@ -17,6 +17,7 @@ use datafusion::arrow::buffer::{NullBuffer, OffsetBuffer};
 use serde_json::{Value, json};
 
 use super::cells::Form;
+use super::losses::{NUMBER_AS_TIME, is_code, is_number_as_time};
 use super::schema::{bad_column, cast, convert, number_in_untyped};
 use crate::Result;
 use crate::formats::{loses_time, shapes};
@@ -89,6 +90,11 @@ pub fn to_array(cells: &[Cell<'_>], field: &Field) -> Result<ArrayRef> {
     if shapes::is_untyped(field) && cells.iter().flatten().any(|kind| real(kind).is_some()) {
         return Err(number_in_untyped(field));
     }
+    if is_number_as_time(&DataType::Float64, field.data_type())
+        && cells.iter().flatten().any(|kind| real(kind).is_some())
+    {
+        return Err(bad_column(field, NUMBER_AS_TIME));
+    }
     let nulls = Some(cells.iter().map(Option::is_some).collect::<NullBuffer>());
     let misfit = || bad_column(field, format!("has the type {}, which a value does not fit", field.data_type()));
     let array: ArrayRef = match field.data_type() {
@@ -131,7 +137,7 @@ pub fn to_columns(records: &[Option<&TableRecord>], fields: &Fields) -> Result<V
 /// Builds an array of a simple type that can be cast to `target`.
 fn to_plain(cells: &[Cell<'_>], target: &DataType) -> Option<ArrayRef> {
     let would_change = |kind: &&Kind| match (kind, target) {
-        (Kind::Text(text), _) if target.is_numeric() => super::losses::is_code(text),
+        (Kind::Text(text), _) if target.is_numeric() => is_code(text),
         (Kind::Timestamp(text) | Kind::Text(text), _) => loses_time(target, text),
         (Kind::Integer(value), DataType::Boolean) => !matches!(value, 0 | 1),
         (Kind::Integer(value), DataType::Float64) => *value as f64 as i128 != i128::from(*value),

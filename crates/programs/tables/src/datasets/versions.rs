@@ -48,13 +48,19 @@ pub fn restore(store: &mut Store, request: RestoreTableRequest) -> Result<Restor
         return Err(Error::invalid("version", "is required; ListTableVersions shows the versions"));
     }
     let earlier = table.at(request.version)?;
+    let current = indexes::all(&table)?.into_iter().map(|index| index.description);
+    let carried = Vec::from_iter(current.chain(indexes::dropped(&earlier)?));
+    earlier.columns.iter().try_for_each(|column| indexes::forget_dropped(&table, column.id))?;
     let mut change = Change::begin(store, &table);
     change.set_schema(earlier.columns.clone(), earlier.metadata.clone())?;
     change.remove_range(earlier.version.last_row + 1, i64::MAX)?;
     for id in removed_since(&earlier, "id")? {
         change.copy(id, &Patch::default(), 0)?;
     }
-    Ok(RestoreTableResponse { version: change.finish(store, "restore")? })
+    let version = change.finish(store, "restore")?;
+    let restored = Table::named(store, &request.name, &request.branch)?;
+    indexes::carry(store, &restored, carried)?;
+    Ok(RestoreTableResponse { version })
 }
 
 pub fn optimize(store: &mut Store, request: OptimizeTableRequest) -> Result<OptimizeTableResponse> {
@@ -107,6 +113,7 @@ fn drop_unused_columns(store: &mut Store, table: &Table) -> Result<()> {
         for id in table.integers(unused, [home])? {
             table.database.lock().execute_batch(&format!("ALTER TABLE {home} DROP COLUMN c{id}"))?;
             table.execute("DELETE FROM columns WHERE id = ?1", [id])?;
+            indexes::forget_dropped(table, id)?;
             store.restart_clock()?;
         }
     }

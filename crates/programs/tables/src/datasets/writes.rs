@@ -22,8 +22,8 @@ const ROWS_PER_TIME_LIMIT: usize = 10_000;
 pub fn insert(store: &mut Store, request: InsertTableRowsRequest) -> Result<InsertTableRowsResponse> {
     let table = Table::named(store, &request.name, &request.branch)?;
     let keys = Vec::from_iter(Some(request.merge_on).filter(|name| !name.is_empty()));
-    let (version, row_count) = merge::write(store, &table, request.rows, &keys, Evolution::Untyped)?;
-    Ok(InsertTableRowsResponse { version, row_count })
+    let done = merge::write(store, &table, request.rows, &keys, Evolution::Untyped)?;
+    Ok(InsertTableRowsResponse { version: done.version, row_count: done.row_count, report: done.report })
 }
 
 pub fn update(store: &mut Store, request: UpdateTableRowsRequest) -> Result<UpdateTableRowsResponse> {

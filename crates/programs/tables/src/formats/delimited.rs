@@ -1,6 +1,8 @@
 //! Reads CSV as people save it: [`sheet`] finds the header and the rows, [`types`] chooses the type of each column
 //! from all its cells, and this module converts the cells.
 
+mod dates;
+mod evidence;
 mod export;
 mod header;
 mod numbers;
@@ -15,7 +17,9 @@ use arrow_array::{ArrayRef, RecordBatch, StringArray};
 use arrow_cast::{CastOptions, cast_with_options};
 use arrow_json::ReaderBuilder;
 use arrow_schema::{DataType, Field, Schema};
+use conclave_proto::v1::{ImportReport, ImportedColumn};
 pub use export::write;
+pub use numbers::has_two_meanings;
 use sheet::{Row, Sheet};
 use types::Column;
 
@@ -23,9 +27,14 @@ use super::options::Options;
 use super::{BATCH_ROWS, Decoded, json, loses_time, time_example};
 use crate::Result;
 
-pub fn read(text: String, options: &Options, table: &Schema) -> Result<Decoded> {
+pub fn read(text: String, options: &Options, table: &Schema, report: &mut ImportReport) -> Result<Decoded> {
     let sheet = Sheet::open(text, options)?;
     let columns = types::columns(&sheet, options, table)?;
+    report.columns.extend(columns.iter().map(|Column { field, note, .. }| ImportedColumn {
+        name: field.name().clone(),
+        data_type: field.data_type().to_string(),
+        note: note.clone(),
+    }));
     let schema = Arc::new(Schema::new(Vec::from_iter(columns.iter().map(|column| column.field.clone()))));
     let (batch_schema, mut position) = (schema.clone(), sheet.header.span.end);
     let mut next = move || -> Result<Option<RecordBatch>> {
@@ -57,13 +66,15 @@ fn convert(column: &Column, cells: &[Option<&str>]) -> Option<ArrayRef> {
         return convert_json(data_type, cells);
     }
     let mut texts: Vec<Option<String>> = Vec::with_capacity(cells.len());
+    let is_typed = !data_type.is_string() || column.dates.is_some();
     for cell in cells {
-        let text = cell.unwrap_or_default();
+        let date = cell.zip(column.dates).and_then(|(cell, dates)| dates.to_iso(cell.trim()));
+        let text = date.as_deref().or(*cell).unwrap_or_default();
         texts.push(match if data_type.is_string() { text } else { text.trim() } {
             "" if cell.is_none() || !data_type.is_string() => None,
+            cell if is_typed && numbers::is_missing(cell) => None,
             cell if loses_time(data_type, cell) => return None,
-            cell if data_type.is_numeric() && numbers::is_missing(cell) => None,
-            cell if data_type.is_numeric() => Some(numbers::for_column(cell, column.decimal, data_type)?),
+            cell if data_type.is_numeric() => Some(numbers::for_column(cell, column.decimal, column.unit, data_type)?),
             cell => Some(export::without_guard(cell).to_owned()),
         });
     }

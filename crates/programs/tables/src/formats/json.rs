@@ -2,6 +2,7 @@
 
 mod numbers;
 mod quoting;
+mod wrappers;
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -11,10 +12,12 @@ use std::sync::Arc;
 use arrow_json::writer::JsonFormat;
 use arrow_json::{ReaderBuilder, WriterBuilder};
 use arrow_schema::{DataType, Field, Schema};
+use conclave_proto::v1::{ImportReport, ImportedColumn};
 pub use numbers::Floats;
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, Visitor};
 use serde_json::Value;
 
+use super::options::{Format, Options};
 use super::shapes::{self, Shape};
 use super::{BATCH_ROWS, Batches, Decoded, Omitted, invalid, loses_time, split_by_shape, time_example};
 use crate::{Error, Result};
@@ -24,8 +27,22 @@ struct Row(Vec<(String, Value)>);
 
 struct RowVisitor;
 
-pub fn read(mut text: String, table: &Schema, omitted: Omitted) -> Result<Decoded> {
+pub fn read(
+    text: String,
+    options: &Options,
+    table: &Schema,
+    omitted: Omitted,
+    report: &mut ImportReport,
+) -> Result<Decoded> {
     let columns: HashMap<_, _> = table.fields().iter().map(|field| (field.name(), field)).collect();
+    let (mut text, nan_count) = wrappers::without_nan(text)?;
+    report.notes.extend((nan_count > 0).then(|| format!("NaN is null, in {nan_count} of the values")));
+    if matches!(options.format, Format::JsonArray) || options.rows.is_some() {
+        let is_column = |name: &str| table.index_of(name).is_ok();
+        text = wrappers::unwrap(&text, options.rows.as_deref(), is_column, &mut report.notes)?.unwrap_or(text);
+    }
+    // For each column whose values are of several kinds, the first record that shows it.
+    let mut mixed = HashMap::new();
     let mut positions = HashMap::new();
     let mut found: Vec<(String, Shape)> = Vec::new();
     let mut named = Vec::new();
@@ -42,7 +59,15 @@ pub fn read(mut text: String, table: &Schema, omitted: Omitted) -> Result<Decode
                 found.push((name.clone(), Shape::Null));
                 found.len() - 1
             });
-            found[position].1.add(&value);
+            let shape = &mut found[position].1;
+            let is_usual =
+                value.is_null() || matches!(shape, Shape::Null) || (value.is_string() && matches!(shape, Shape::Text));
+            shape.add(&value);
+            if !is_usual && matches!(shape, Shape::Text) {
+                mixed.entry(position).or_insert_with(|| {
+                    format!("`{:.40}` in record {} is unlike the values before it", value.to_string(), index + 1)
+                });
+            }
             own.push(position);
         }
         named.extend((omitted == Omitted::Absent).then_some(own));
@@ -52,6 +77,14 @@ pub fn read(mut text: String, table: &Schema, omitted: Omitted) -> Result<Decode
         _ => shape.field(name),
     });
     let schema = Arc::new(Schema::new(Vec::from_iter(fields)));
+    // Programs send all their rows as JSON, and need no report of the types that they know.
+    let is_new = |field: &Field| columns.get(field.name()).is_none_or(|column| column.data_type().is_null());
+    let chosen = schema.fields().iter().enumerate().filter(|(_, field)| is_new(field));
+    report.columns.extend(chosen.map(|(position, field)| ImportedColumn {
+        name: field.name().clone(),
+        data_type: field.data_type().to_string(),
+        note: mixed.remove(&position).unwrap_or_default(),
+    }));
     if has_nested {
         text = quoting::nested_as_text(&text, schema.fields()).map_err(invalid)?;
     }

@@ -1,5 +1,7 @@
 //! Reads files as people save them, and compares the rows as JSON.
 
+mod spreadsheets;
+
 use std::io::{Seek, Write};
 
 use arrow_schema::{DataType, Field, Schema};
@@ -11,7 +13,7 @@ fn open(format: &str, content: &[u8], table: &Schema) -> Result<Decoded> {
     let mut file = tempfile::tempfile()?;
     file.write_all(content)?;
     file.rewind()?;
-    decode(format, file, table, Omitted::Null)
+    decode(format, file, table, Omitted::Null, &mut Default::default())
 }
 
 fn save(format: &str, (schema, mut batches): Decoded) -> Result<Vec<u8>> {

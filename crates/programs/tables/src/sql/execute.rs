@@ -17,6 +17,11 @@ const MAX_STATEMENTS: usize = 1_000;
 /// Number of statements for each of which a script gets the time limit again, as a long dump needs.
 const STATEMENTS_PER_TIME_LIMIT: usize = 50_000;
 const UNPAIRED: &str = "each call is one transaction, so BEGIN and COMMIT must come in pairs within it";
+/// A line of a dump, which SQLite refuses while its schema table is closed. Inside a text, it is a syntax error.
+const DUMPED_COUNTERS: &str = "\nCREATE TABLE IF NOT EXISTS sqlite_sequence(name,seq);";
+/// Has the effect of that line.
+const CREATE_COUNTERS: &str =
+    "CREATE TABLE conclave_counted (id INTEGER PRIMARY KEY AUTOINCREMENT); DROP TABLE conclave_counted;";
 /// Size of the rows in one response. Further rows go into spools.
 const INLINE_BYTES: usize = 1 << 20;
 
@@ -64,12 +69,14 @@ impl Execution<'_> {
         check_text(&input.sql)?;
         let may_be_script = !input.single && input.parameters.is_empty() && input.named_parameters.is_empty();
         // Without the terminator, SQLite would copy the rest of a script for each of its statements.
-        let text = format!("{}\0", input.sql);
-        let mut script = Batch::new(self.connection, &text);
+        let parts = input.sql.split(DUMPED_COUNTERS).flat_map(|part| [CREATE_COUNTERS, part]).skip(1);
+        let parts = Vec::from_iter(parts.map(|part| format!("{part}\0")));
+        let connection = self.connection;
+        let mut script = parts.iter().flat_map(|part| Batch::new(connection, part).iterator());
         let mut last = None;
         let mut changes = 0;
         for number in 1.. {
-            let Some(mut statement) = script.next()? else { break };
+            let Some(mut statement) = script.next().transpose()? else { break };
             if number % STATEMENTS_PER_TIME_LIMIT == 0 {
                 self.store.restart_clock()?;
             }
@@ -142,7 +149,7 @@ fn bind(statement: &mut Statement<'_>, input: &SqlStatement) -> Result<()> {
     for index in 1..=statement.parameter_count() {
         let name = statement.parameter_name(index).map_or_else(|| format!("?{index}"), str::to_owned);
         match input.named_parameters.get(&name).or_else(|| input.named_parameters.get(&name[1..])) {
-            Some(value) => statement.raw_bind_parameter(index, value_ref(value))?,
+            Some(value) => statement.raw_bind_parameter(index, value_ref(value)?)?,
             None => positional.push((index, name)),
         }
     }
@@ -151,7 +158,7 @@ fn bind(statement: &mut Statement<'_>, input: &SqlStatement) -> Result<()> {
         return Err(Error::sql(format!("the parameter {name} has no value")));
     }
     for ((index, _), value) in positional.iter().zip(&input.parameters) {
-        statement.raw_bind_parameter(*index, value_ref(value))?;
+        statement.raw_bind_parameter(*index, value_ref(value)?)?;
     }
     match input.parameters.len() - positional.len() {
         0 => Ok(()),
@@ -174,12 +181,15 @@ fn order_by_number(parameters: &mut [(usize, String)]) -> Result<()> {
     Ok(())
 }
 
-fn value_ref(value: &SqlValue) -> ValueRef<'_> {
-    match &value.kind {
+fn value_ref(value: &SqlValue) -> Result<ValueRef<'_>> {
+    Ok(match &value.kind {
         None => ValueRef::Null,
         Some(Kind::Integer(integer)) => ValueRef::Integer(*integer),
+        Some(Kind::Real(real)) if real.is_nan() => {
+            return Err(Error::invalid("parameters", "must not be NaN, which SQLite reads as null; pass null"));
+        }
         Some(Kind::Real(real)) => ValueRef::Real(*real),
         Some(Kind::Text(text)) => ValueRef::Text(text.as_bytes()),
         Some(Kind::Blob(blob)) => ValueRef::Blob(blob),
-    }
+    })
 }

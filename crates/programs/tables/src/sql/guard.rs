@@ -18,6 +18,7 @@ const PRAGMAS: &str = "application_id defer_foreign_keys foreign_key_check forei
 /// Pragmas that may only be read.
 const READABLE_PRAGMAS: &str = "collation_list data_version encoding foreign_keys freelist_count function_list \
                                 journal_mode module_list page_count page_size schema_version";
+const IGNORED_PRAGMAS: &str = "writable_schema";
 /// Functions that load code, or that write although their statement is a query.
 const REFUSED_FUNCTIONS: [&str; 3] = ["load_extension", "fts3_tokenizer", "optimize"];
 
@@ -60,7 +61,7 @@ pub fn guarded<T>(
     let guard = Arc::new(Guard { limited, may_create, denial: Mutex::new(None), special: Mutex::new(None) });
     let asked = guard.clone();
     connection.authorizer(Some(move |context: AuthContext<'_>| match asked.check(context) {
-        Ok(()) if matches!(context.action, AuthAction::Transaction { .. }) => Authorization::Ignore,
+        Ok(()) if has_no_effect(&context.action) => Authorization::Ignore,
         Ok(()) => Authorization::Allow,
         Err(error) => {
             asked.denial.lock().get_or_insert(error);
@@ -75,7 +76,11 @@ pub fn guarded<T>(
 impl Guard {
     /// Replaces SQLite's error by the reason for a denial, if there was one.
     pub fn explain(&self, error: Error) -> Error {
-        self.denial.lock().take().unwrap_or(error)
+        let mut error = self.denial.lock().take().unwrap_or(error);
+        if error.0.message.ends_with("sqlite_master may not be modified") {
+            error.0.message.push_str("; for a dump with virtual tables, use the SQLite file itself");
+        }
+        error
     }
 
     /// Describes the statement that was compiled since the last call.
@@ -170,18 +175,21 @@ impl Guard {
     }
 }
 
+/// The call is the transaction, and the schema table stays closed although a dump opens it.
+fn has_no_effect(action: &AuthAction<'_>) -> bool {
+    match action {
+        AuthAction::Pragma { pragma_name, .. } => has(IGNORED_PRAGMAS, pragma_name),
+        other => matches!(other, AuthAction::Transaction { .. }),
+    }
+}
+
 fn has(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed.eq_ignore_ascii_case(word))
 }
 
 fn check_pragma(name: &str, value: Option<&str>) -> Result<()> {
-    if has(PRAGMAS, name) || (has(READABLE_PRAGMAS, name) && value.is_none()) {
+    if has(PRAGMAS, name) || has(IGNORED_PRAGMAS, name) || (has(READABLE_PRAGMAS, name) && value.is_none()) {
         return Ok(());
-    }
-    if has("writable_schema", name) {
-        return Err(Error::sql(
-            "PRAGMA writable_schema is not allowed; for a dump with virtual tables, use the SQLite file itself",
-        ));
     }
     Err(Error::sql(format!("this use of PRAGMA {name} is not allowed; these are: {PRAGMAS}")))
 }

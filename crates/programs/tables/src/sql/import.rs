@@ -2,6 +2,7 @@
 
 mod columns;
 
+use std::collections::HashMap;
 use std::fs::File;
 use std::io::Seek;
 
@@ -10,7 +11,7 @@ use arrow_array::types::{Float64Type, Int64Type};
 use arrow_array::{Array, ArrayRef, RecordBatch};
 use arrow_schema::{DataType, Schema};
 use conclave_proto::v1::import_sql_rows_request::Mode;
-use conclave_proto::v1::{ImportSqlRowsRequest, ImportSqlRowsResponse};
+use conclave_proto::v1::{ImportReport, ImportSqlRowsRequest, ImportSqlRowsResponse};
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, params_from_iter};
 
@@ -36,17 +37,23 @@ pub fn import(store: &mut Store, request: ImportSqlRowsRequest) -> Result<Import
     std::io::Write::write_all(&mut spool, &request.data)?;
     let file = spool.into_file()?;
     let (table, format) = (request.table.as_str(), request.format.as_str());
+    let mut report = ImportReport::default();
     // Only the form of the stored times is read here, which needs no permission.
     let mut columns = Columns::of(&database.lock(), table)?;
     guarded(&database, request.access.as_ref(), |connection, _| {
         let mut foreign_keys = ForeignKeys::of(connection);
         if mode == Mode::Replace {
-            let keeps_table = has_key(connection, table)?
-                && decode(format, &file, &columns.types(&Schema::empty()))?
-                    .0
-                    .fields()
-                    .iter()
-                    .all(|field| columns.has(field.name()));
+            let mut has_all_columns = || -> Result<bool> {
+                let (found, _) = decode(format, &file, &columns.types(&Schema::empty()), &mut report)?;
+                if found.fields().is_empty() {
+                    return Err(Error::invalid(
+                        "data",
+                        "has no columns, as after a failed export; to empty a table, use DELETE",
+                    ));
+                }
+                Ok(found.fields().iter().all(|field| columns.has(field.name())))
+            };
+            let keeps_table = has_key(connection, table)? && has_all_columns()?;
             let removal =
                 format!("{} {}", if keeps_table { "DELETE FROM" } else { "DROP TABLE IF EXISTS" }, quoted(table));
             foreign_keys.replacing(table, || Ok(connection.execute(&removal, [])?))?;
@@ -54,13 +61,14 @@ pub fn import(store: &mut Store, request: ImportSqlRowsRequest) -> Result<Import
                 columns = Columns::default();
             }
         }
-        let (schema, mut batches) = decode(format, &file, &columns.types(&Schema::empty()))?;
+        let (schema, mut batches) = decode(format, &file, &columns.types(&Schema::empty()), &mut report)?;
         prepare_table(connection, &request, &schema, &mut columns)?;
         let types = columns.types(&schema);
         if formats::is_text(format) && types != columns.types(&Schema::empty()) {
             drop(batches);
-            batches = decode(format, &file, &types)?.1;
+            batches = decode(format, &file, &types, &mut ImportReport::default())?.1;
         }
+        declare_types(connection, table, &mut report)?;
         let mut changes = 0;
         for batch in batches {
             let before = changes;
@@ -70,14 +78,25 @@ pub fn import(store: &mut Store, request: ImportSqlRowsRequest) -> Result<Import
             }
         }
         foreign_keys.finish()?;
-        Ok(ImportSqlRowsResponse { changes })
+        Ok(ImportSqlRowsResponse { changes, report: Some(report) })
     })
 }
 
-fn decode(format: &str, mut file: &File, types: &Schema) -> Result<formats::Decoded> {
+fn decode(format: &str, mut file: &File, types: &Schema, report: &mut ImportReport) -> Result<formats::Decoded> {
     file.rewind()?;
     // An omitted value gets the default of its column.
-    formats::decode(format, file.try_clone()?, types, formats::Omitted::Absent)
+    formats::decode(format, file.try_clone()?, types, formats::Omitted::Absent, report)
+}
+
+/// Replaces Arrow's types by those that the table declares.
+fn declare_types(connection: &Connection, table: &str, report: &mut ImportReport) -> Result<()> {
+    let mut statement = connection.prepare("SELECT lower(name), type FROM pragma_table_xinfo(?)")?;
+    let declared = statement.query_map([table], |row| Ok((row.get(0)?, row.get(1)?)))?;
+    let mut declared: HashMap<String, String> = declared.collect::<Result<_, _>>()?;
+    for column in &mut report.columns {
+        column.data_type = declared.remove(&column.name.to_ascii_lowercase()).unwrap_or_default();
+    }
+    Ok(())
 }
 
 fn has_key(connection: &Connection, table: &str) -> Result<bool> {

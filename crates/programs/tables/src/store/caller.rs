@@ -30,6 +30,11 @@ impl Store {
         self.caller.feature_level >= 4
     }
 
+    /// True if the call may store the forms of feature level 5.
+    pub fn has_level_5(&self) -> bool {
+        self.caller.feature_level >= 5
+    }
+
     pub fn participant(&self) -> &str {
         &self.caller.participant
     }

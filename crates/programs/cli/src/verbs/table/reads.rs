@@ -9,9 +9,10 @@ use conclave_proto::v1::table_value::Kind;
 use prost::Message;
 use serde_json::{Value, json};
 
-use super::{format_of, locate, metric};
+use super::{locate, metric};
 use crate::flags::Output;
 use crate::flags::table::{ExportArgs, QueryArgs, SearchArgs, TableArgs};
+use crate::verbs::imports::format_of;
 use crate::verbs::{access_output, print, rooms};
 
 /// The format of rows that this program renders.

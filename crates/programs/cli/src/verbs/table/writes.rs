@@ -8,8 +8,9 @@ use conclave_client::Client;
 use conclave_proto::v1;
 use conclave_proto::v1::create_table_request::Mode;
 
-use super::{format_of, locate};
+use super::locate;
 use crate::flags::table::{ImportArgs, TableWrite};
+use crate::verbs::imports::{format_of, print_report};
 use crate::verbs::rooms;
 
 /// The new version, and the number of changed rows if the command counts them.
@@ -69,15 +70,18 @@ async fn import(client: &Client, arguments: ImportArgs) -> Result<Written> {
         let request =
             v1::MergeTableRowsRequest { name, branch, rows, key_columns: merge_on, evolve, ..Default::default() };
         let done = client.call(request).await?;
+        print_report(done.report);
         return Ok((done.version, Some(done.row_count)));
     }
     if let Some(merge_on) = merge_on.pop() {
         let done =
             client.call(v1::InsertTableRowsRequest { name, branch, rows, merge_on, ..Default::default() }).await?;
+        print_report(done.report);
         return Ok((done.version, Some(done.row_count)));
     }
     let mode = i32::from(if replace { Mode::Replace } else { Mode::Append });
     let done = client.call(v1::CreateTableRequest { name, branch, rows, mode, ..Default::default() }).await?;
+    print_report(done.report);
     Ok((done.version, Some(done.row_count)))
 }
 

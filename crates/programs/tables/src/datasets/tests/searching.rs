@@ -105,3 +105,35 @@ fn text_search_ranks_stems_and_takes_no_syntax() {
     call!(room, DeleteTableIndexRequest { index: "name_idx".into() }).unwrap();
     refused(call!(room, SearchTableRequest { text: "Ada".into() }), "text index");
 }
+
+#[test]
+fn metric_survives_a_replacement_and_a_restored_column_or_the_call_fails() {
+    let mut room = TestRoom::new();
+    let rows = || json(r#"{"id":1,"v":[10.0,0.0]} {"id":2,"v":[0.7,0.7]}"#);
+    let column = |data_type: &str| {
+        vec![conclave_proto::v1::TableColumn { name: "v".into(), data_type: data_type.into(), ..Default::default() }]
+    };
+    let nearest =
+        |room: &mut TestRoom| ids(call!(room, SearchTableRequest { vector: vec![1.0, 0.0], format: format() }))[0];
+    let without_size = call!(room, CreateTableRequest { rows: rows() }).unwrap().version;
+    call!(room, AlterTableRequest { change_columns: column("FixedSizeList(2 x Float32)") }).unwrap();
+    let index = TableIndex {
+        column: "v".into(),
+        kind: Kind::Vector.into(),
+        metric: Metric::Cosine.into(),
+        ..Default::default()
+    };
+    call!(room, CreateTableIndexRequest { index: Some(index) }).unwrap();
+
+    let mode = conclave_proto::v1::create_table_request::Mode::Replace.into();
+    let version = call!(room, CreateTableRequest { rows: rows(), mode: mode }).unwrap().version;
+    assert_eq!(nearest(&mut room), 1);
+    call!(room, AlterTableRequest { drop_columns: vec!["v".into()] }).unwrap();
+    call!(room, RestoreTableRequest { version: version }).unwrap();
+    assert_eq!(nearest(&mut room), 1);
+    refused(call!(room, RestoreTableRequest { version: without_size }), "delete the index");
+    refused(call!(room, AlterTableRequest { change_columns: column("List(Float32)") }), "delete the index");
+    call!(room, DeleteTableIndexRequest { index: "v_idx".into() }).unwrap();
+    call!(room, RestoreTableRequest { version: version }).unwrap();
+    assert_eq!(nearest(&mut room), 2);
+}

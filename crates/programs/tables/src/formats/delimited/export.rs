@@ -8,10 +8,11 @@ use arrow_cast::display::{ArrayFormatter, FormatOptions};
 use arrow_json::writer::{EncoderOptions, make_encoder};
 use arrow_schema::{DataType, FieldRef, Schema};
 
-use crate::Result;
+use super::sheet::DATABASE_NULL;
 use crate::formats::Batches;
 use crate::formats::json::Floats;
 use crate::formats::options::Options;
+use crate::{Error, Result};
 
 const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
 /// A cell with any delimiter is quoted, because a spreadsheet may split at several.
@@ -21,13 +22,8 @@ pub fn write(schema: &Schema, batches: Batches<'_>, options: &Options, out: &mut
     let delimiter = char::from(options.delimiter.unwrap_or(b',')).to_string();
     let names: Vec<String> = schema.fields().iter().map(|field| quoted(&with_guard(field.name()))).collect();
     writeln!(out, "{}", names.join(&delimiter))?;
-    // Readers skip an empty row. So a row of nulls gets `""` in one column, where possible in one that reads it as
-    // null.
-    let marked = schema
-        .fields()
-        .iter()
-        .position(|field| field.data_type().is_primitive() || *field.data_type() == DataType::Boolean)
-        .unwrap_or(0);
+    // Readers skip an empty row. So a row of nulls gets `""` in a column that reads it as null.
+    let marked = schema.fields().iter().position(|field| !reads_empty_cell(field.data_type()));
     for batch in batches {
         let batch = batch?;
         let columns = schema.fields().iter().zip(batch.columns());
@@ -36,7 +32,7 @@ pub fn write(schema: &Schema, batches: Batches<'_>, options: &Options, out: &mut
         let nulls = Vec::from_iter(batch.columns().iter().map(|array| array.logical_nulls()));
         for row in 0..batch.num_rows() {
             let is_null = |column: usize| nulls[column].as_ref().is_some_and(|nulls| nulls.is_null(row));
-            let marked = (0..columns.len()).all(is_null).then_some(marked);
+            let marked = (0..columns.len()).all(is_null).then(|| marked.ok_or_else(row_of_nulls)).transpose()?;
             let cell = |column| {
                 if is_null(column) && marked != Some(column) { String::new() } else { quoted(&columns[column][row]) }
             };
@@ -44,6 +40,15 @@ pub fn write(schema: &Schema, batches: Batches<'_>, options: &Options, out: &mut
         }
     }
     Ok(())
+}
+
+/// True if `""` is a value of the type.
+fn reads_empty_cell(data_type: &DataType) -> bool {
+    data_type.is_string() || data_type.is_binary() || matches!(data_type, DataType::Dictionary(..))
+}
+
+fn row_of_nulls() -> Error {
+    Error::invalid("format", "must not be CSV for a row of only null texts, which would read as empty; use jsonl")
 }
 
 /// Removes the apostrophe that an export has put before a text.
@@ -92,7 +97,7 @@ fn json_cells(field: &FieldRef, array: &dyn Array) -> Result<Vec<String>> {
 }
 
 fn quoted(cell: &str) -> String {
-    if cell.contains(QUOTED) || cell.trim().is_empty() {
+    if cell.contains(QUOTED) || cell.trim().is_empty() || cell == DATABASE_NULL {
         format!("\"{}\"", cell.replace('"', "\"\""))
     } else {
         cell.to_owned()

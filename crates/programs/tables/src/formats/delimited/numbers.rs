@@ -1,4 +1,4 @@
-//! Reads numbers with a decimal point or comma, and with separators between thousands.
+//! Reads numbers with a decimal point or comma, with separators between thousands, and with a currency.
 
 use arrow_schema::DataType;
 
@@ -6,7 +6,10 @@ const GROUP_SEPARATORS: [char; 7] = ['.', ',', ' ', '\u{a0}', '\u{202f}', '\'', 
 /// A 64-bit floating-point number is written with at most this many significant digits.
 const MAX_FLOAT_DIGITS: usize = 17;
 /// The words that R, databases and spreadsheets write for a missing number.
-const MISSING: [&str; 4] = ["NA", "N/A", "#N/A", "NULL"];
+const MISSING: [&str; 10] = ["NA", "N/A", "#N/A", "NULL", "#DIV/0!", "#VALUE!", "#REF!", "#NAME?", "#NUM!", "#NULL!"];
+pub const PERCENT: &str = "%";
+const UNITS: [&str; 18] =
+    [PERCENT, "$", "€", "£", "¥", "￥", "₹", "₩", "₽", "₺", "US$", "R$", "USD", "EUR", "GBP", "CHF", "kr", "zł"];
 const NOT_FINITE: [&str; 5] = ["NaN", "inf", "-inf", "Infinity", "-Infinity"];
 
 pub struct Number {
@@ -16,10 +19,27 @@ pub struct Number {
     pub has_groups: bool,
     /// True for forms such as `007`, `+4930123`, `(30)` and `12E3`, and for more digits than a number keeps.
     pub may_be_code: bool,
+    /// The currency or percent sign.
+    pub unit: Option<&'static str>,
 }
 
 impl Number {
     pub fn parse(cell: &str, decimal: char) -> Option<Number> {
+        let Some((unit, bare)) = split_unit(cell) else { return Number::parse_bare(cell, decimal) };
+        let number = Number::parse_bare(&bare, decimal).filter(|number| !number.plain.contains(['e', 'E']))?;
+        // A sign or brackets make no code of an amount.
+        let digits = number.plain.trim_start_matches('-');
+        let may_be_code = number.may_be_code && Number::parse_bare(digits, '.')?.may_be_code;
+        let plain = if unit == PERCENT { format!("{}e-2", number.plain) } else { number.plain };
+        Some(Number { plain, may_be_code, unit: Some(unit), ..number })
+    }
+
+    /// True if the number may stand in a column of this unit. An amount may lack its currency.
+    pub fn suits(&self, unit: Option<&str>) -> bool {
+        self.unit == unit || (self.unit.is_none() && unit != Some(PERCENT))
+    }
+
+    fn parse_bare(cell: &str, decimal: char) -> Option<Number> {
         // Accountants write a negative number as `(1.50)` or `1.50-`.
         let debit = cell.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')).or(cell.strip_suffix('-'));
         let unsigned = debit.or(cell.strip_prefix(['-', '−', '+'])).unwrap_or(cell);
@@ -45,8 +65,33 @@ impl Number {
             plain.parse::<i64>().is_ok() && !cell.starts_with('+') && !cell.ends_with(decimal) && debit.is_none()
         };
         let may_be_code = !is_kept || (whole.len() > 1 && whole.starts_with('0'));
-        Some(Number { plain, has_fraction, has_groups: !later.is_empty(), may_be_code })
+        Some(Number { plain, has_fraction, has_groups: !later.is_empty(), may_be_code, unit: None })
     }
+}
+
+/// Finds a unit before or after the digits, and returns the cell without it.
+fn split_unit(cell: &str) -> Option<(&'static str, String)> {
+    let is_digit = |letter: char| letter.is_ascii_digit();
+    let (start, end) = (cell.find(is_digit)?, cell.rfind(is_digit)? + 1);
+    let is_sign = |letter: char| letter.is_whitespace() || "()+-−.,".contains(letter);
+    let (before, after) = (&cell[..start], &cell[end..]);
+    let written = match [before, after].map(|edge| edge.trim_matches(is_sign)) {
+        [written, ""] | ["", written] => written,
+        _ => return None,
+    };
+    let unit = UNITS.into_iter().find(|unit| *unit == written)?;
+    // Without a space, `EUR100` may be the name of a product.
+    if unit.ends_with(char::is_alphabetic) && ![before, after].iter().any(|edge| edge.contains(char::is_whitespace)) {
+        return None;
+    }
+    let bare = |edge: &str| String::from_iter(edge.replace(unit, "").split_whitespace());
+    Some((unit, [&bare(before), &cell[start..end], &bare(after)].concat()))
+}
+
+/// True for a cell such as `1.234`, which is another number with each decimal mark.
+pub fn has_two_meanings(cell: &str) -> bool {
+    let [one, other] = ['.', ','].map(|decimal| Number::parse(cell.trim(), decimal));
+    one.zip(other).is_some_and(|(one, other)| one.plain != other.plain)
 }
 
 /// True if the cell is a number with either decimal mark.
@@ -64,8 +109,8 @@ pub fn is_placeholder(cell: &str) -> bool {
 }
 
 /// Returns the text from which Arrow reads a cell of a numeric column.
-pub fn for_column(cell: &str, decimal: char, data_type: &DataType) -> Option<String> {
-    let Some(Number { plain, .. }) = Number::parse(cell, decimal) else {
+pub fn for_column(cell: &str, decimal: char, unit: Option<&str>, data_type: &DataType) -> Option<String> {
+    let Some(Number { plain, .. }) = Number::parse(cell, decimal).filter(|number| number.suits(unit)) else {
         // Arrow reads `NaN` and `inf`, and refuses other words.
         return (!cell.contains(|letter: char| letter.is_ascii_digit())).then(|| cell.to_owned());
     };

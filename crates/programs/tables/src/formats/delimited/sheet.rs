@@ -9,7 +9,7 @@ use csv::{ReaderBuilder, StringRecord};
 
 use super::export::without_guard;
 use super::{header, quotes};
-use crate::formats::options::{DELIMITERS, Options};
+use crate::formats::options::{DELIMITERS, Format, Options};
 use crate::formats::{invalid, line_at};
 use crate::{Error, Result};
 
@@ -17,6 +17,8 @@ use crate::{Error, Result};
 pub const SAMPLE_ROWS: usize = 100;
 /// SQLite's limit.
 const MAX_COLUMNS: usize = 2_000;
+/// Null, as MySQL and PostgreSQL write it. In quotes, it is text.
+pub const DATABASE_NULL: &str = "\\N";
 const REMEDY: &str = "correct the file, or describe it, as in the format `csv;header=3;delimiter=semicolon`";
 
 pub struct Sheet {
@@ -28,6 +30,12 @@ pub struct Sheet {
     skipped: Vec<usize>,
     /// True if the header shows that the writer quotes only where it must. Then `""` is an empty text, and not null.
     quotes_sparingly: bool,
+    /// The format's name, for messages.
+    format: String,
+    /// True if the text has one record for each row of a workbook. Places then count those, and not lines.
+    is_workbook: bool,
+    /// The word for null that the options name, in lower case.
+    null: Option<String>,
 }
 
 #[derive(Clone)]
@@ -45,6 +53,8 @@ impl Sheet {
             [b's', b'e', b'p', b'=', delimiter, b'\r' | b'\n', ..] => (Some(*delimiter), "sep=;".len()),
             _ => (None, 0),
         };
+        let is_workbook = matches!(options.format, Format::Workbook);
+        let start_of_line = if is_workbook { start_of_record } else { start_of_line };
         let start = options.header_line.map_or(start, |line| start_of_line(&text, line));
         let delimiter = options.delimiter.or(declared).unwrap_or_else(|| likeliest_delimiter(&text, start));
         let quotes = options.quotes;
@@ -66,7 +76,12 @@ impl Sheet {
         }
         let skipped = options.skipped_lines.iter().map(|line| start_of_line(&text, *line)).collect();
         let quotes_sparingly = quotes::quoted_cells(&text[header.span.clone()], delimiter).contains(&false);
-        let sheet = Sheet { text, delimiter, header, quotes, skipped, quotes_sparingly };
+        let (format, null) = (options.name.clone(), options.null.clone());
+        let sheet = Sheet { text, delimiter, header, quotes, skipped, quotes_sparingly, format, is_workbook, null };
+        if options.expects_tabs && sheet.header.width() == 1 && sheet.has_other_delimiter(start) {
+            let remedy = "use the format `csv`, or `tsv;delimiter=tab` for a single column";
+            return Err(sheet.error(&sheet.header, format!("has no tab, but another delimiter; {remedy}")));
+        }
         let is_guessed = options.delimiter.or(declared).is_none();
         match header::doubt(&sheet, &sample, titles, is_guessed).filter(|_| !is_described) {
             Some(doubt) => Err(sheet.error(&sheet.header, doubt)),
@@ -96,8 +111,33 @@ impl Sheet {
             if self.quotes_sparingly && written.contains('"') {
                 row.quoted = quotes::quoted_cells(written, self.delimiter);
             }
-            (!row.is_empty() && !self.skipped.contains(&self.first_byte(&row))).then_some(Ok(row))
+            if row.is_empty() || self.skipped.contains(&self.first_byte(&row)) {
+                return None;
+            }
+            if self.null.is_some() || written.contains(DATABASE_NULL) {
+                self.clear_nulls(&mut row);
+            }
+            Some(Ok(row))
         })
+    }
+
+    fn clear_nulls(&self, row: &mut Row) {
+        let quoted = quotes::quoted_cells(&self.text[row.span.clone()], self.delimiter);
+        let mut cells = StringRecord::new();
+        for (index, cell) in row.cells.iter().enumerate() {
+            let is_null = (cell == DATABASE_NULL && quoted.get(index) != Some(&true))
+                || self.null.as_ref().is_some_and(|null| cell.trim().to_lowercase() == *null);
+            cells.push_field(if is_null { "" } else { cell });
+            row.quoted.get_mut(index).into_iter().for_each(|is_quoted| *is_quoted &= !is_null);
+        }
+        row.cells = cells;
+    }
+
+    /// True if a comma or the like splits the first rows into equally many cells.
+    fn has_other_delimiter(&self, start: usize) -> bool {
+        let sample = rows(&self.text, start, likeliest_delimiter(&self.text, start), None).take(SAMPLE_ROWS);
+        let widths = Vec::from_iter(sample.flatten().map(|row| row.width()));
+        widths.iter().all(|width| *width > 1 && *width == widths[0])
     }
 
     /// Checks that a row fits the header. Only the first column may have values without a name, as pandas writes it.
@@ -117,20 +157,29 @@ impl Sheet {
                 ));
             }
             Some(index) => format!("has a value in column {}, which has no name", index + 1),
-            None if row.cells.len() < names.len() => {
+            None if row.cells.len() < names.len() && !self.is_workbook => {
                 format!("has only {} of the {} columns", row.cells.len(), names.len())
             }
             None => return Ok(()),
         };
-        Err(self.error(row, format!("{problem} in the header at line {}; {REMEDY}", self.line(&self.header))))
+        Err(self.error(row, format!("{problem} in the header {}; {REMEDY}", self.place(&self.header))))
     }
 
     pub fn line(&self, row: &Row) -> usize {
+        if self.is_workbook {
+            return 1 + records(&self.text[..self.first_byte(row)], 0, self.delimiter, self.quotes).count();
+        }
         line_at(&self.text, self.first_byte(row))
     }
 
+    pub fn place(&self, row: &Row) -> String {
+        format!("{} {}", if self.is_workbook { "in row" } else { "at line" }, self.line(row))
+    }
+
     pub fn error(&self, row: &Row, problem: impl Display) -> Error {
-        invalid(format!("at line {} {problem}", self.line(row)))
+        let message = format!("{} {problem}", self.place(row));
+        let message = if self.is_workbook { message.replace(";delimiter=semicolon`", "`") } else { message };
+        invalid(message.replace("`csv;", &format!("`{};", self.format)))
     }
 
     /// The parser accepts an open quote, and takes the rest of the file as one cell. It would take a further row too.
@@ -223,4 +272,8 @@ fn likeliest_delimiter(text: &str, start: usize) -> u8 {
 fn start_of_line(text: &str, line: usize) -> usize {
     let ends = text.match_indices(['\n', '\r']).filter(|(index, _)| !text[*index..].starts_with("\r\n"));
     std::iter::once(0).chain(ends.map(|(index, _)| index + 1)).nth(line - 1).unwrap_or(text.len())
+}
+
+fn start_of_record(text: &str, number: usize) -> usize {
+    records(text, 0, b',', None).flatten().nth(number - 1).map_or(text.len(), |row| row.span.start)
 }

@@ -1,46 +1,37 @@
-//! Chooses the type and the decimal mark of each column. A column stays text unless all its cells fit another type.
+//! Chooses the type of each column, and explains the choice. A column stays text unless all its cells fit another type.
 
-use arrow_array::types::Date32Type;
-use arrow_cast::parse::{Parser, string_to_timestamp_nanos};
-use arrow_schema::{DataType, Field, Schema, TimeUnit};
+use arrow_schema::{DataType, Field, Schema};
 
-use super::numbers::{Number, is_missing, is_placeholder};
+use super::dates::Dates;
+use super::evidence::Evidence;
+use super::numbers::{PERCENT, is_number};
 use super::sheet::{Row, Sheet};
 use super::summaries;
 use crate::Result;
-use crate::formats::options::Options;
-use crate::formats::shapes;
+use crate::formats::options::{DateOrder, Options};
+use crate::formats::{holds_times_as_text, shapes, time_example};
 
 /// The name of a first column whose header is empty.
 const FIRST_COLUMN: &str = "column_1";
+/// A longer cell is hardly a word for a missing value.
+const MAX_NULL_BYTES: usize = 12;
 
 pub struct Column {
     /// The column's place in the file.
     pub index: usize,
     pub field: Field,
     pub decimal: char,
+    pub unit: Option<&'static str>,
+    /// Set if the cells are converted as dates.
+    pub dates: Option<Dates>,
+    /// What a reader of the file might not expect.
+    pub note: String,
 }
 
-/// The findings about the cells of one column.
-#[derive(Clone, Default)]
-struct Evidence {
-    with_point: Reading,
-    with_comma: Reading,
-    /// The type if the cells are not numbers; `None` while all are empty.
-    other_type: Option<DataType>,
-    /// The first row whose cell is another number with each decimal mark, such as `1.234`.
-    ambiguous: Option<Row>,
-}
-
-/// The result of reading all cells as numbers with one decimal mark.
-#[derive(Clone, Copy, Default)]
-struct Reading {
-    failures: usize,
-    has_numbers: bool,
-    has_codes: bool,
-    has_fractions: bool,
-    has_groups: bool,
-    needs_float: bool,
+/// What the options say, or else what the columns agree on.
+struct Habits {
+    decimal: Option<char>,
+    order: Option<DateOrder>,
 }
 
 pub fn columns(sheet: &Sheet, options: &Options, table: &Schema) -> Result<Vec<Column>> {
@@ -54,36 +45,23 @@ pub fn columns(sheet: &Sheet, options: &Options, table: &Schema) -> Result<Vec<C
         let row = row?;
         sheet.check(&row, &names)?;
         for (index, evidence) in findings.iter_mut().enumerate() {
-            evidence.add(row.cell(index).trim(), &row);
+            evidence.add(row.cell(index).trim(), &row, options.date_order);
         }
         last = Some(row);
     }
     if let Some(last) = last {
         summaries::check(sheet, options, names.len(), &last)?;
     }
-    let usual = options.decimal.or(usual_mark(&findings));
+    let habits = Habits::of(&findings, options);
     let mut columns = Vec::new();
-    for (index, (name, evidence)) in names.iter().copied().zip(findings).enumerate() {
+    for (index, (name, evidence)) in names.iter().copied().zip(&findings).enumerate() {
         let name = match name {
-            "" if evidence.other_type.is_none() => continue,
+            "" if !evidence.has_values => continue,
             "" => FIRST_COLUMN,
             name => name_in(table, name, &names),
         };
-        let by_standard = (sheet.delimiter == b',' && evidence.with_point.has_fractions).then_some('.');
-        let decimal = options.decimal.or(evidence.mark()).or(usual).or(by_standard);
-        let data_type = match table.field_with_name(name) {
-            Ok(field) if !field.data_type().is_null() => field.data_type().clone(),
-            _ => evidence.data_type(decimal, usual),
-        };
-        if let (None, Some(row), true) = (decimal, &evidence.ambiguous, data_type.is_numeric()) {
-            let problem = format!("has `{}` in the column {name:?}, which can be two numbers", row.cell(index));
-            return Err(
-                sheet.error(row, format!("{problem}; use the format `csv;decimal=point` or `csv;decimal=comma`"))
-            );
-        }
-        let is_blank = evidence.other_type.is_none() && data_type == DataType::Utf8;
-        let field = if is_blank { shapes::untyped(name) } else { Field::new(name, data_type, true) };
-        columns.push(Column { index, field, decimal: decimal.unwrap_or('.') });
+        let known = table.field_with_name(name).ok().filter(|field| !field.data_type().is_null());
+        columns.push(Choice { sheet, options, habits: &habits, evidence, index, name }.column(known)?);
     }
     Ok(columns)
 }
@@ -95,87 +73,116 @@ fn name_in<'a>(table: &'a Schema, name: &'a str, names: &[&str]) -> &'a str {
     if known.len() == 1 && names.iter().copied().filter(is_alike).count() == 1 { known[0] } else { name }
 }
 
-/// Returns the decimal mark on which all columns with clear fractions agree.
-fn usual_mark(findings: &[Evidence]) -> Option<char> {
-    let mut marks = findings.iter().filter_map(|evidence| {
-        let reading = evidence.reading(evidence.mark());
-        evidence.mark().filter(|_| reading.fits() && reading.has_fractions)
-    });
-    let first = marks.next()?;
-    marks.all(|mark| mark == first).then_some(first)
-}
-
-impl Evidence {
-    fn add(&mut self, cell: &str, row: &Row) {
-        if cell.is_empty() {
-            return;
-        }
-        if let (Some(one), Some(other)) = (self.with_point.add(cell, '.'), self.with_comma.add(cell, ','))
-            && one != other
-        {
-            self.ambiguous.get_or_insert_with(|| row.clone());
-        }
-        match &self.other_type {
-            None => self.other_type = Some(other_type(cell)),
-            Some(known) if *known == DataType::Utf8 || *known == other_type(cell) => {}
-            Some(_) => self.other_type = Some(DataType::Utf8),
-        }
-    }
-
-    /// Returns the decimal mark with which more cells are numbers.
-    fn mark(&self) -> Option<char> {
-        let (point, comma) = (self.with_point.failures, self.with_comma.failures);
-        (point != comma).then_some(if point < comma { '.' } else { ',' })
-    }
-
-    fn reading(&self, decimal: Option<char>) -> Reading {
-        if decimal == Some(',') { self.with_comma } else { self.with_point }
-    }
-
-    fn data_type(&self, decimal: Option<char>, usual: Option<char>) -> DataType {
-        let reading = self.reading(decimal);
-        // Groups alone prove no number: `192.168.100.200` is an address.
-        let expects_groups = decimal == usual && (usual.is_some() || self.ambiguous.is_some());
-        let is_number = reading.fits() && (!reading.has_groups || reading.has_fractions || expects_groups);
-        match &self.other_type {
-            Some(_) if is_number && reading.needs_float => DataType::Float64,
-            Some(_) if is_number => DataType::Int64,
-            other => other.clone().unwrap_or(DataType::Utf8),
-        }
+impl Habits {
+    fn of(findings: &[Evidence], options: &Options) -> Habits {
+        let marks = findings.iter().filter_map(|evidence| {
+            let numbers = evidence.numbers(evidence.mark());
+            evidence.mark().filter(|_| numbers.fits() && numbers.has_fractions)
+        });
+        let orders = findings
+            .iter()
+            .filter_map(|evidence| evidence.order().filter(|own| evidence.other_type(Some(*own)).is_some()));
+        Habits { decimal: options.decimal.or(agreed(marks)), order: options.date_order.or(agreed(orders)) }
     }
 }
 
-impl Reading {
-    /// Notes a cell, and returns its plain form if it is a number.
-    fn add(&mut self, cell: &str, decimal: char) -> Option<String> {
-        let Some(number) = Number::parse(cell, decimal) else {
-            self.failures += usize::from(!is_placeholder(cell));
-            self.needs_float |= !is_missing(cell);
-            return None;
+fn agreed<T: PartialEq>(mut votes: impl Iterator<Item = T>) -> Option<T> {
+    let first = votes.next()?;
+    votes.all(|vote| vote == first).then_some(first)
+}
+
+/// All that decides about one column.
+struct Choice<'a> {
+    sheet: &'a Sheet,
+    options: &'a Options,
+    habits: &'a Habits,
+    evidence: &'a Evidence,
+    index: usize,
+    name: &'a str,
+}
+
+impl Choice<'_> {
+    fn column(&self, known: Option<&Field>) -> Result<Column> {
+        let Choice { sheet, options, habits, evidence, index, name } = *self;
+        let by_standard = (sheet.delimiter == b',' && evidence.numbers(Some('.')).has_fractions).then_some('.');
+        let decimal = options.decimal.or(evidence.mark()).or(habits.decimal).or(by_standard);
+        let order = options.date_order.or(evidence.order()).or(habits.order);
+        let other_type = evidence.other_type(order);
+        let data_type = match known {
+            Some(field) => field.data_type().clone(),
+            None => evidence.number_type(decimal, habits.decimal).or(other_type.clone()).unwrap_or(DataType::Utf8),
         };
-        self.has_numbers = true;
-        self.has_codes |= number.may_be_code;
-        self.has_fractions |= number.has_fraction;
-        self.has_groups |= number.has_groups;
-        self.needs_float |= number.plain.parse::<i64>().is_err();
-        Some(number.plain)
+        if let (None, Some(row), true) = (decimal, &evidence.two_numbers, data_type.is_numeric()) {
+            return Err(self.doubt(row, "two numbers", ["decimal=point", "decimal=comma"]));
+        }
+        let keeps_text = known.is_some_and(holds_times_as_text);
+        let holds_times = keeps_text || time_example(&data_type).is_some();
+        let lacks_order = options.date_order.is_none() && (order.is_none() || other_type.is_none());
+        if let Some(row) = evidence.two_dates.as_ref().filter(|_| holds_times && lacks_order) {
+            return Err(self.doubt(row, "several dates", ["date=dmy", "date=mdy"]));
+        }
+        let dates = Dates { order: order.unwrap_or(DateOrder::DayFirst), is_stated: options.date_order.is_some() };
+        let unit = evidence.numbers(decimal).unit.filter(|_| data_type.is_numeric());
+        let notes = if data_type.is_string() && !keeps_text {
+            vec![self.why_text().filter(|_| known.is_none())]
+        } else {
+            vec![unit.map(explain_unit), self.explain_nulls()]
+        };
+        let is_blank = !evidence.has_values && data_type == DataType::Utf8;
+        Ok(Column {
+            index,
+            field: if is_blank { shapes::untyped(name) } else { Field::new(name, data_type, true) },
+            decimal: decimal.unwrap_or('.'),
+            unit,
+            dates: holds_times.then_some(dates),
+            note: Vec::from_iter(notes.into_iter().flatten()).join("; "),
+        })
     }
 
-    fn fits(self) -> bool {
-        self.has_numbers && self.failures == 0 && !self.has_codes
+    fn doubt(&self, row: &Row, meanings: &str, options: [&str; 2]) -> crate::Error {
+        let problem = format!("has `{}` in the column {:?}, which can be {meanings}", row.cell(self.index), self.name);
+        self.sheet.error(row, format!("{problem}; use the format `csv;{}` or `csv;{}`", options[0], options[1]))
+    }
+
+    /// Says nothing of a column that is plainly text.
+    fn why_text(&self) -> Option<String> {
+        let Evidence { first_text, two_dates, .. } = self.evidence;
+        if !self.evidence.has_typed_cells() {
+            return None;
+        }
+        if let Some(row) = two_dates.as_ref().filter(|row| first_text.as_ref().is_none_or(|text| text.span == row.span))
+        {
+            return Some(format!(
+                "{} can be several dates; add `;date=dmy` or `;date=mdy` to the format",
+                self.cell(row)
+            ));
+        }
+        let Some(row) = first_text else {
+            return Some("its cells may be numbers in groups; if so, add `;decimal=point` or `;decimal=comma`".into());
+        };
+        let cell = row.cell(self.index).trim();
+        Some(if cell.len() > MAX_NULL_BYTES || cell.contains(|letter: char| letter.is_ascii_digit() || letter == ';') {
+            let problem =
+                if is_number(cell) { "is a code, or unlike the other numbers" } else { "is unlike the other cells" };
+            format!("{} {problem}", self.cell(row))
+        } else {
+            format!("{} is text; if it means no value, add `;null={cell}` to the format", self.cell(row))
+        })
+    }
+
+    fn explain_nulls(&self) -> Option<String> {
+        let (row, count) = self.evidence.missing.as_ref()?;
+        Some(match count {
+            1 => format!("{} is null", self.cell(row)),
+            _ => format!("{count} cells such as {} are null", self.cell(row)),
+        })
+    }
+
+    fn cell(&self, row: &Row) -> String {
+        format!("`{:.40}` {}", row.cell(self.index).trim(), self.sheet.place(row))
     }
 }
 
-/// Takes only dates and times of ISO 8601, because `01/02/2026` has two meanings.
-fn other_type(cell: &str) -> DataType {
-    let is_time = || string_to_timestamp_nanos(cell).is_ok_and(|nanos| nanos % 1_000 == 0);
-    match cell.split_at_checked("2026-01-31".len()) {
-        Some((date, "")) if date.matches('-').count() == 2 && Date32Type::parse(date).is_some() => DataType::Date32,
-        Some((_, time)) if is_time() => {
-            let has_zone = time.contains(['+', '-']) || time.ends_with(char::is_alphabetic);
-            DataType::Timestamp(TimeUnit::Microsecond, has_zone.then(|| "+00:00".into()))
-        }
-        _ if cell.eq_ignore_ascii_case("true") || cell.eq_ignore_ascii_case("false") => DataType::Boolean,
-        _ => DataType::Utf8,
-    }
+fn explain_unit(unit: &str) -> String {
+    if unit == PERCENT { "percentages are divided by 100".into() } else { format!("amounts are in {unit}") }
 }

@@ -94,9 +94,8 @@ impl Columns {
                 (Holds::Text, _) => DataType::Utf8,
                 (Holds::Bytes, _) => DataType::Binary,
                 (Holds::Numbers(number), Some(DataType::Utf8)) => number.clone(),
-                (Holds::Times(_), Some(DataType::Timestamp(..))) | (_, Some(DataType::Timestamp(_, None))) => {
-                    DataType::Utf8
-                }
+                (Holds::Times(_), Some(DataType::Timestamp(..) | DataType::Utf8))
+                | (_, Some(DataType::Timestamp(_, None))) => return crate::formats::times_as_text(name),
                 _ => DataType::Null,
             };
             Field::new(name, data_type, true)

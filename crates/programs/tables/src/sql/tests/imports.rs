@@ -73,3 +73,25 @@ fn defaults_and_formulas_apply_to_each_record_and_outlast_a_replacement() {
     import(&mut room, "f", "csv", "a\ngreen tea", Mode::Replace).unwrap();
     assert_eq!(listed(&mut room, "a", "f('tea')"), "'green tea'");
 }
+
+#[test]
+fn failed_export_replaces_nothing() {
+    let mut room = shop();
+    for (format, content) in [("jsonl", ""), ("json", " \n"), ("csv", ""), ("json", r#"[{"a":5},"#), ("xlsx", "")] {
+        assert!(import(&mut room, "t", format, content, Mode::Replace).is_err(), "{format}");
+    }
+    assert_eq!(listed(&mut room, "a", "t"), "1 2");
+}
+
+#[test]
+fn dates_and_amounts_of_a_spreadsheet_become_comparable() {
+    let mut room = shop();
+    run(&mut room, "CREATE TABLE bill (due DATE, paid DATETIME, price REAL)").unwrap();
+    let rows = "due;paid;price\n23.11.2026;3/14/2026 2:30 PM;$1,250.50\n#N/A;2026-03-15 08:00;$7";
+    import(&mut room, "bill", "csv", rows, Mode::Append).unwrap();
+    assert_eq!(listed(&mut room, "due", "bill"), "'2026-11-23' NULL");
+    assert_eq!(listed(&mut room, "paid", "bill"), "'2026-03-14 14:30:00' '2026-03-15 08:00'");
+    assert_eq!(value(&mut room, "SELECT sum(price) FROM bill"), Kind::Real(1_257.5));
+    let error = import(&mut room, "bill", "csv", "due\n1/2/2026", Mode::Append).unwrap_err();
+    assert!(error.to_string().contains("csv;date=dmy"), "{error}");
+}

@@ -69,3 +69,23 @@ fn numbered_parameters_are_bound_by_number() {
         assert_eq!(found, expected.map(Kind::Integer), "{sql}");
     }
 }
+
+#[test]
+fn dump_restores_its_counters_and_cannot_open_the_schema_table() {
+    let mut room = shop();
+    let counters = "PRAGMA writable_schema=ON;\nCREATE TABLE IF NOT EXISTS sqlite_sequence(name,seq);\n\
+        DELETE FROM sqlite_sequence;\nINSERT INTO sqlite_sequence VALUES('note',50);\nPRAGMA writable_schema=OFF;";
+    run(&mut room, counters).unwrap();
+    run(&mut room, &format!("CREATE TABLE note (id INTEGER PRIMARY KEY AUTOINCREMENT);\n{counters}")).unwrap();
+    assert_eq!(value(&mut room, "INSERT INTO note DEFAULT VALUES RETURNING id"), Kind::Integer(51));
+    let error = run(&mut room, "PRAGMA writable_schema=ON; DELETE FROM sqlite_schema").unwrap_err();
+    assert!(error.to_string().contains("virtual tables"), "{error}");
+}
+
+#[test]
+fn nan_is_refused_and_does_not_erase_a_value() {
+    let mut room = shop();
+    let mut update = request("UPDATE t SET a = a + ?");
+    update.statements[0].parameters.push(SqlValue { kind: Some(Kind::Real(f64::NAN)) });
+    assert_eq!(reason(room.call(update)), Some(ErrorReason::FieldInvalid));
+}

@@ -8,11 +8,12 @@ use datafusion::common::DFSchema;
 use datafusion::error::Result;
 use datafusion::logical_expr::type_coercion::binary::binary_numeric_coercion;
 use datafusion::logical_expr::{
-    ColumnarValue, Expr, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+    BinaryExpr, ColumnarValue, Expr, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl,
+    Signature, Volatility, lit,
 };
 
-use super::numbers::type_of;
-use super::schema::cast;
+use super::type_of;
+use crate::datasets::schema::cast;
 
 static SIGNATURE: LazyLock<Signature> = LazyLock::new(|| Signature::variadic_any(Volatility::Immutable));
 
@@ -24,11 +25,15 @@ struct Chain {
     result: DataType,
 }
 
-/// Replaces a sum, difference or product of integers.
+/// Replaces a sum, difference, product or opposite of integers.
 pub fn checked(part: Expr, schema: &DFSchema) -> Expr {
     let binary = match part {
         Expr::BinaryExpr(binary) if matches!(binary.op, Operator::Plus | Operator::Minus | Operator::Multiply) => {
             binary
+        }
+        // Only the smallest integer of a type has no opposite.
+        Expr::Negative(value) if value.as_literal().is_none() && type_of(&value, schema).is_signed_integer() => {
+            BinaryExpr::new(Box::new(lit(0_i8)), Operator::Minus, value)
         }
         other => return other,
     };

@@ -4,24 +4,15 @@
 //! Where such a constant is compared with one of those, or stored as a decimal, it gets the other side's kind of type.
 //! The types of results stay as they are.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use arrow_schema::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType};
-use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, ScalarValue};
-use datafusion::error::Result;
 use datafusion::execution::context::SessionContext;
-use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{
-    ColumnarValue, Expr, ExprSchemable, LogicalPlan, Operator, Volatility, cast, create_udf, lit,
-};
-use datafusion::sql::sqlparser::ast::{self, VisitMut};
-use datafusion::sql::sqlparser::dialect::GenericDialect;
-use datafusion::sql::sqlparser::parser::Parser;
+use datafusion::logical_expr::{ColumnarValue, Expr, Operator, Volatility, cast, create_udf, lit};
+use datafusion::sql::sqlparser::ast;
 
-use super::{integers, times};
+use super::{call, times, type_of};
 use crate::formats::fits_float;
 
 /// The function that stands for a constant with more digits than a float keeps. It takes the text, and returns a float.
@@ -40,61 +31,21 @@ pub fn register(context: &SessionContext) {
     ));
 }
 
-/// Saves long constants from the planner.
-pub fn keep_digits(sql: &mut impl VisitMut) {
-    let _ = ast::visit_expressions_mut(sql, |part| {
-        if let ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(text, _), .. }) = part
-            && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.')
-            && text.parse::<u64>().is_err()
-            && !fits_float(text)
-            && let Ok(call) = Parser::new(&GenericDialect)
-                .try_with_sql(&format!("{LONG_NUMBER}('{text}')"))
-                .and_then(|mut parser| parser.parse_expr())
-        {
-            *part = call;
-        }
-        ControlFlow::<()>::Continue(())
-    });
+/// Saves a long constant from the planner.
+pub fn keep_digits(part: &mut ast::Expr) {
+    if let ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(text, _), .. }) = part
+        && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.')
+        && text.parse::<u64>().is_err()
+        && !fits_float(text)
+    {
+        *part = call(LONG_NUMBER, vec![ast::Expr::value(ast::Value::SingleQuotedString(text.clone()))]);
+    }
 }
 
-pub fn plan_as_written(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let rewritten = plan.transform_up_with_subqueries(|node| {
-        let schema = merge_schema(&node.inputs());
-        let names = NamePreserver::new(&node);
-        node.map_expressions(|expression| {
-            // An alias cannot keep the names in these.
-            if matches!(&expression, Expr::GroupingSet(_))
-                || matches!(&expression, Expr::AggregateFunction(call) if call.func.name() == "grouping")
-            {
-                return Ok(Transformed::no(expression));
-            }
-            let name = names.save(&expression);
-            Ok(as_written(expression, &schema)?.update_data(|expression| name.restore(expression)))
-        })
-    });
-    Ok(rewritten?.data)
-}
-
-pub fn as_written(expression: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
-    use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
-    expression.transform_up(|mut part| {
-        match &mut part {
-            Expr::BinaryExpr(binary)
-                if matches!(binary.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom) =>
-            {
-                compare(vec![&mut binary.left, &mut binary.right], schema)
-            }
-            Expr::Between(range) => compare(vec![&mut range.expr, &mut range.low, &mut range.high], schema),
-            Expr::InList(list) => compare(list.list.iter_mut().chain([&mut *list.expr]).collect(), schema),
-            Expr::Case(case) => compare(
-                case.when_then_expr.iter_mut().map(|(when, _)| &mut **when).chain(case.expr.as_deref_mut()).collect(),
-                schema,
-            ),
-            Expr::Cast(cast) => *cast.expr = for_column(std::mem::take(&mut cast.expr), schema, cast.field.data_type()),
-            _ => {}
-        }
-        Ok(Transformed::yes(integers::checked(part, schema)))
-    })
+/// Computes a value with decimals, if only its constants are floats.
+pub fn without_floats(mut value: Expr, schema: &DFSchema) -> Expr {
+    make_decimal(terms(vec![&mut value]), schema);
+    value
 }
 
 /// Computes the value for a decimal column without floats, if only its constants are floats.
@@ -107,7 +58,7 @@ pub fn for_column(mut value: Expr, schema: &DFSchema, column: &DataType) -> Expr
     value
 }
 
-fn compare(mut sides: Vec<&mut Expr>, schema: &DFSchema) {
+pub fn compare(sides: &mut [&mut Expr], schema: &DFSchema) {
     let terms = terms(sides.iter_mut().map(|side| &mut **side).collect());
     let others = Vec::from_iter(terms.iter().filter(|term| digits(term).is_none()).map(|term| type_of(term, schema)));
     if let Some(column) = others.iter().find(|other| times::is_coarse(other)) {
@@ -123,8 +74,8 @@ fn compare(mut sides: Vec<&mut Expr>, schema: &DFSchema) {
         }
     } else if !make_decimal(terms, schema) {
         // DataFusion would turn the floats into decimals, which shows their error, and fails for large ones.
-        for side in sides.into_iter().filter(|side| type_of(side, schema).is_decimal()) {
-            *side = cast(std::mem::take(side), DataType::Float64);
+        for side in sides.iter_mut().filter(|side| type_of(side, schema).is_decimal()) {
+            **side = cast(std::mem::take(side), DataType::Float64);
         }
     }
 }
@@ -186,9 +137,4 @@ fn decimal(digits: &str) -> Option<ScalarValue> {
         .cast_to(&data_type(precision, fraction.len().try_into().ok()?))
         .ok()
         .filter(|_| precision <= DECIMAL256_MAX_PRECISION)
-}
-
-/// The planner reports an expression without a type.
-pub fn type_of(expression: &Expr, schema: &DFSchema) -> DataType {
-    expression.get_type(schema).unwrap_or(DataType::Null)
 }
