@@ -10,14 +10,14 @@ PAGE = """<!doctype html><meta charset="windows-1251"><style>p { color: red }</s
 <p>the caf&eacute; has <b>чай</b></p>""".encode("cp1251")
 
 
-def pdf(text, filled=""):
+def pdf(text, filled="", font="<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>"):
     content = f"BT /F 12 Tf 20 700 Td ({text}) Tj ET"
     objects = [
         "<</Type/Catalog/Pages 2 0 R>>",
         "<</Type/Pages/Kids[3 0 R]/Count 1>>",
         "<</Type/Page/Parent 2 0 R/MediaBox[0 0 600 800]/Contents 4 0 R/Resources<</Font<</F 5 0 R>>>>>>",
         f"<</Length {len(content)}>>\nstream\n{content}\nendstream",
-        "<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>",
+        font,
         f"<</FT/Tx/T(applicant)/V({filled})>>",
     ]
     body, index = "%PDF-1.4\n", "xref\n0 7\n0000000000 65535 f \n"
@@ -41,8 +41,16 @@ def docx(*paragraphs):
     return file.getvalue()
 
 
+def packed(files):
+    file = io.BytesIO()
+    with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED) as archive:
+        for name, content in files.items():
+            archive.writestr(name, content)
+    return file.getvalue()
+
+
 def passages(memory):
-    return [record["context"] for record in memory.records()]
+    return [record["context"] for record in memory.records() if "context" in record]
 
 
 class TestDocuments:
@@ -73,6 +81,42 @@ class TestDocuments:
         memory = room.memory("m", create=True)
         memory.ingest_files("a.pdf")
         assert passages(memory) == ["10^6", f"a{'b':>10}{'c':>10}\nd{'e':>20}"]
+
+    def test_pdf_that_lacks_its_font_keeps_its_words_whole(self, room):
+        font = f"<</Type/Font/Subtype/TrueType/BaseFont/Tahoma/FirstChar 32/LastChar 122/Widths[{'400 ' * 91}]>>"
+        room.files.write("a.pdf", pdf("summer wind", font=font))
+        memory = room.memory("m", create=True)
+        memory.ingest_files("a.pdf")
+        assert passages(memory) == ["summer wind"]
+
+    def test_pdf_gives_the_words_that_a_reader_sees(self, room):
+        names = "/uni05DD/uni05D5/uni05DC/uni05E9/meaningless/fi"
+        font = f"<</Type/Font/Subtype/Type1/BaseFont/Helvetica/FirstChar 1/LastChar 122/Widths[{'500 ' * 122}]"
+        font += f"/Encoding<</Differences[1{names}]>>>>"
+        lines = ["a re-", r"fund is \6nal\5", r"\1\2\3\4", "bold) Tj 0.2 0 Td (bold"]
+        room.files.write("a.pdf", pdf(") Tj 0 -14 Td (".join(lines), font=font))
+        memory = room.memory("m", create=True)
+        memory.ingest_files("a.pdf")
+        assert passages(memory) == ["a refund is final\nשלום\nbold"]
+
+    def test_open_document_book_and_mail_are_read_and_rtf_is_refused(self, room):
+        text = "<text:p>salt<text:s/>&amp; sand<office:annotation><text:p>no</text:p></office:annotation></text:p>"
+        package = """<package xmlns="http://www.idpf.org/2007/opf" version="3.0"><metadata/><manifest>
+            <item id="a" href="a.xhtml" media-type="application/xhtml+xml"/></manifest>
+            <spine><itemref idref="a"/></spine></package>"""
+        root = '<rootfile full-path="book.opf" media-type="application/oebps-package+xml"/>'
+        book = {"META-INF/container.xml": f"<container><rootfiles>{root}</rootfiles></container>", "book.opf": package}
+        files = {
+            "a.odt": packed({"content.xml": f"<office:text>{text}</office:text>"}),
+            "b.epub": packed(book | {"a.xhtml": "<html><head><title/></head><body><p>wind</p></body></html>"}),
+            "c.eml": b"Subject: tides\r\nContent-Transfer-Encoding: base64\r\n\r\naGlnaA==",
+            "d.rtf": rb"{\rtf1 low}",
+        }
+        for name, content in files.items():
+            room.files.write(f"docs/{name}", content)
+        memory = room.memory("m", create=True)
+        assert list(memory.ingest_files("docs").skipped_files) == ["docs/d.rtf"]
+        assert passages(memory) == ["salt & sand", "wind", "Subject: tides", "high"]
 
     def test_commands_ingest_a_local_document_and_filter_and_forget_it(self, served, room):
         sh, memory = served.sh, room.memory("m", create=True)

@@ -3,8 +3,11 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Markup {
     Pdf,
-    Docx,
+    /// An office document or a book.
+    Zip,
     Html,
+    Mail,
+    Rtf,
 }
 
 /// Number of bytes in which a file shows its kind.
@@ -18,7 +21,11 @@ impl Markup {
         if starts_with("%pdf-") || (extension == "pdf" && start.contains("%pdf-")) {
             Some(Markup::Pdf)
         } else if content.starts_with(b"PK\x03\x04") {
-            Some(Markup::Docx)
+            Some(Markup::Zip)
+        } else if starts_with("{\\rtf") {
+            Some(Markup::Rtf)
+        } else if extension == "eml" {
+            Some(Markup::Mail)
         } else {
             let is_named_so = matches!(extension.as_str(), "html" | "htm" | "xhtml");
             (is_named_so || starts_with("<!doctype html") || starts_with("<html")).then_some(Markup::Html)

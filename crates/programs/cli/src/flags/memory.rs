@@ -60,20 +60,20 @@ pub enum MemoryCommand {
         target: MemoryArgs,
         /// File with JSON Lines or a JSON array; `-` for standard input
         file: PathBuf,
-        /// Entity, RELATIONSHIP, or another name
+        /// For records without `_dataset`: Entity, RELATIONSHIP, or another name
         #[arg(long, default_value = "Entity")]
         dataset: String,
         /// Drop the properties that a new record lacks
         #[arg(long)]
         replace: bool,
     },
-    /// Print the records of a dataset as JSON Lines
+    /// Print all records as JSON Lines; those that are no entities name their dataset in `_dataset`
     Export {
         #[command(flatten)]
         target: MemoryArgs,
-        /// Entity, RELATIONSHIP, or another name
-        #[arg(long, default_value = "Entity")]
-        dataset: String,
+        /// Only this dataset: Entity, RELATIONSHIP, or another name
+        #[arg(long)]
+        dataset: Option<String>,
     },
     /// Delete entities, relationships, datasets or sources
     Forget(ForgetArgs),
@@ -100,7 +100,7 @@ pub struct IngestArgs {
     /// Local image
     #[arg(long, group = "content", value_name = "FILE")]
     pub image: Option<PathBuf>,
-    /// Local file with text, PDF, DOCX or HTML, or `-` for standard input; may be repeated
+    /// Local file with text, HTML, PDF, an office document, a book or a mail, or `-` for standard input; may be repeated
     #[arg(long, group = "content")]
     pub file: Vec<PathBuf>,
     /// Name of the conversation or document that these three continue

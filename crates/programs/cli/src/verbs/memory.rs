@@ -15,6 +15,10 @@ use crate::flags::{ForgetArgs, IngestArgs, MemoryArgs, MemoryCommand, Output};
 /// Bounds of one call of an import.
 const BATCH_RECORDS: usize = 5_000;
 const BATCH_BYTES: usize = 1 << 20;
+/// The key under which an exported record names its dataset.
+const DATASET_KEY: &str = "_dataset";
+/// Every line of a whole export has this key, so that a filter on it needs no special case.
+const TYPE_KEY: &str = "entity_type";
 
 pub async fn run(client: &Client, output: Output, command: MemoryCommand) -> Result<()> {
     match command {
@@ -180,29 +184,57 @@ fn print_matches(output: Output, matches: &[v1::MemoryMatch]) -> Result<()> {
 
 /// Writes a file in batches, and returns the number of its records.
 async fn import(client: &Client, mut request: v1::UpsertMemoryRecordsRequest, path: &Path) -> Result<usize> {
-    let mut records: Vec<String> = Vec::new();
+    let mut records: Vec<(String, String)> = Vec::new();
     for value in serde_json::Deserializer::from_str(&read_text(path)?).into_iter::<Value>() {
-        match value.with_context(|| format!("{} is not JSON", path.display()))? {
-            Value::Array(items) => records.extend(items.iter().map(Value::to_string)),
-            record => records.push(record.to_string()),
+        let items = match value.with_context(|| format!("{} is not JSON", path.display()))? {
+            Value::Array(items) => items,
+            record => vec![record],
+        };
+        for mut record in items {
+            let named = record.as_object_mut().and_then(|fields| {
+                let named = fields.remove(DATASET_KEY)?;
+                fields.retain(|key, value| key != TYPE_KEY || !value.is_null());
+                Some(named)
+            });
+            let dataset = named.as_ref().map_or(Some(request.dataset.as_str()), Value::as_str);
+            records
+                .push((dataset.with_context(|| format!("{DATASET_KEY} must be a text"))?.into(), record.to_string()));
         }
     }
-    let largest = records.iter().map(String::len).max().unwrap_or(1);
-    let mut written = 0;
-    for batch in records.chunks((BATCH_BYTES / largest).clamp(1, BATCH_RECORDS)) {
-        request.records_json = array_of(batch);
+    let largest = records.iter().map(|(_, record)| record.len()).max().unwrap_or(1);
+    let (batch_size, mut written) = ((BATCH_BYTES / largest).clamp(1, BATCH_RECORDS), 0);
+    for batch in records.chunk_by(|one, next| one.0 == next.0).flat_map(|run| run.chunks(batch_size)) {
+        request.dataset.clone_from(&batch[0].0);
+        request.records_json = array_of(&Vec::from_iter(batch.iter().map(|(_, record)| record.clone())));
         client.call(request.clone()).await.with_context(|| format!("after {written} imported records"))?;
         written += batch.len();
     }
     Ok(written)
 }
 
-async fn export(client: &Client, name: String, dataset: String) -> Result<()> {
+async fn export(client: &Client, name: String, only: Option<String>) -> Result<()> {
+    if let Some(dataset) = only {
+        return export_dataset(client, name, dataset, false).await;
+    }
+    let memory = client.call(v1::GetMemoryRequest { name: name.clone() }).await?.memory.unwrap_or_default();
+    // Entities come first, and are what an import expects by default.
+    for (index, dataset) in memory.datasets.into_iter().enumerate() {
+        export_dataset(client, name.clone(), dataset.dataset, index > 0).await?;
+    }
+    Ok(())
+}
+
+async fn export_dataset(client: &Client, name: String, dataset: String, is_named: bool) -> Result<()> {
     let mut request = v1::ListMemoryRecordsRequest { name, dataset, page_size: 1_000, page_token: String::new() };
     loop {
         let page = client.call(request.clone()).await?;
         for record in &page.records_json {
-            print::line(&print::json_line(&serde_json::from_str::<Value>(record)?))?;
+            let mut record: serde_json::Map<String, Value> = serde_json::from_str(record)?;
+            if is_named {
+                record.insert(DATASET_KEY.into(), json!(request.dataset));
+                record.entry(TYPE_KEY).or_insert(Value::Null);
+            }
+            print::line(&print::json_line(&record.into()))?;
         }
         if page.next_page_token.is_empty() {
             return Ok(());

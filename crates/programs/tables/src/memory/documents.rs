@@ -1,17 +1,19 @@
-//! Extracts the readable text of PDF, DOCX and HTML. Their parsers run here, because the engine is confined.
+//! Extracts the readable text of documents. Their parsers run here, because the engine is confined.
 
 mod html;
+mod mail;
+mod packed;
 mod pdf;
 
 use std::fmt::Display;
-use std::io::{Cursor, Read};
+use std::io::Read;
 use std::panic::catch_unwind;
 
 use conclave_proto::v1;
 use conclave_types::markup::Markup;
-use office_oxide::{Document, DocumentFormat};
 
 use super::at_most;
+use crate::formats::packed::check_parts;
 use crate::{Error, Result, Store};
 
 const MAX_FILE_BYTES: usize = 64 << 20;
@@ -22,7 +24,7 @@ pub fn extract(store: &mut Store, request: v1::ExtractMemoryTextRequest) -> Resu
     at_most("file", MAX_FILE_BYTES, file.metadata()?.len() as usize)?;
     let mut content = Vec::new();
     file.read_to_end(&mut content)?;
-    // The PDF library panics on fonts and operators that it does not know.
+    // A parser that panics on one file must not end the reading of a folder.
     let text = catch_unwind(|| text_of(&request.file_name, content))
         .unwrap_or_else(|_| Err("is damaged, or uses an unsupported feature".into()));
     let text = text.map_err(|problem| {
@@ -33,22 +35,21 @@ pub fn extract(store: &mut Store, request: v1::ExtractMemoryTextRequest) -> Resu
 }
 
 fn text_of(file_name: &str, content: Vec<u8>) -> Result<String, String> {
-    match Markup::of(file_name, &content).ok_or("is no PDF, DOCX or HTML")? {
+    match Markup::of(file_name, &content).ok_or("is no PDF, office document, book, mail or HTML")? {
         Markup::Pdf => {
-            let text = pdf::text(&content).map_err(|error| unreadable("PDF", error))?;
-            if text.trim().is_empty() {
-                Err("has no text, and may be a scan or need a password".into())
-            } else {
-                Ok(text)
-            }
+            let text = pdf::text(content, MAX_TEXT_BYTES).map_err(|error| unreadable("PDF", error))?;
+            if text.trim().is_empty() { Err("has no text, and may be a scan".into()) } else { Ok(text) }
         }
-        Markup::Docx => {
-            let document = Document::from_reader(Cursor::new(content), DocumentFormat::Docx);
-            // Unlike the library's plain text, HTML keeps superscripts and struck-out text apart.
-            html::text(&document.map_err(|error| unreadable("DOCX", error))?.to_html())
-                .map_err(|error| unreadable("DOCX", error))
+        Markup::Zip => {
+            check_parts(&content)?;
+            packed::text(content).map_err(|error| unreadable("DOCX, PPTX, XLSX, OpenDocument or EPUB", error))
         }
         Markup::Html => html::text(&html::decode(&content)).map_err(|error| unreadable("HTML", error)),
+        Markup::Mail => match mail::text(&content).ok_or("cannot be read as a mail")? {
+            text if text.contains(char::REPLACEMENT_CHARACTER) => Err("does not name its encoding rightly".into()),
+            text => Ok(text),
+        },
+        Markup::Rtf => Err("is RTF, which is not read".into()),
     }
 }
 

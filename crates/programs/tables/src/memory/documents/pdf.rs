@@ -1,136 +1,147 @@
-//! Arranges the letters of a PDF as text. The library's own arrangement joins a superscript to its number, and closes
-//! the gaps of empty cells.
+//! Reads the letters of a PDF with their places, and the filled fields of its form.
 
-use pdf_extract::{Dictionary, Document, MediaBox, Object, OutputDev, OutputError, Transform, decode_text_string};
+mod layout;
 
-// Distances, in sizes of the font.
-const WORD_GAP: f64 = 0.1;
-const CELL_GAP: f64 = 1.5;
-const SUPERSCRIPT_RISE: f64 = 0.2;
-const LINE_STEP: f64 = 0.7;
-const PARAGRAPH_STEP: f64 = 1.5;
-/// The width that one character of the result stands for in the row of a table.
-const POINTS_PER_COLUMN: f64 = 6.0;
-const MAX_COLUMN: usize = 200;
+use hayro_interpret::font::{Glyph, GlyphRun, PositionedGlyph};
+use hayro_interpret::hayro_cmap::{BfString, WritingMode};
+use hayro_interpret::hayro_syntax::object::{self, Dict, Object};
+use hayro_interpret::hayro_syntax::{LoadPdfError, Pdf};
+use hayro_interpret::kurbo::{Affine, BezPath, Point, Rect, Vec2};
+use hayro_interpret::{
+    BlendMode, ClipPath, Context, Device, DrawMode, DrawProps, Image, ImageDrawProps, InterpreterCache,
+    InterpreterSettings, RenderContent, SoftMask, interpret_page,
+};
+use layout::Letter;
+use unicode_normalization::UnicodeNormalization;
 
+/// The size of a font in the coordinates of its glyphs.
+const EM: f64 = 1_000.0;
+/// The widest even spacing of letters, in sizes of the font, that still makes one word.
+const MAX_TRACKING: f64 = 0.2;
+/// The letters that PDF's own encoding has from 0x80 on. The others are those of Latin-1.
+const OWN_LETTERS: &str = "•†‡…—–ƒ⁄‹›−‰„“”‘’‚™ﬁﬂŁŒŠŸŽıłœšž\u{fffd}€";
+
+/// Collects the letters of one page.
 #[derive(Default)]
-struct Layout {
-    text: String,
-    /// The lines of the current page.
-    lines: Vec<Line>,
+struct Page {
+    letters: Vec<Letter>,
+    /// For each open section of marked content, the text that stands for all its glyphs.
+    replacements: Vec<Option<String>>,
 }
 
-struct Line {
-    baseline: f64,
-    size: f64,
-    /// The right edge of the last letter.
-    end: f64,
-    is_raised: bool,
-    /// The stretches between wide gaps, each with its left edge.
-    cells: Vec<(f64, String)>,
-}
-
-/// Returns the text of the pages, and then the filled fields of a form.
-pub fn text(content: &[u8]) -> Result<String, OutputError> {
-    let mut document = Document::load_mem(content)?;
-    if document.is_encrypted() {
-        document.decrypt("")?;
+/// Returns the text of the pages, and then the filled fields. Stops soon after `max_bytes`.
+pub fn text(content: Vec<u8>, max_bytes: usize) -> Result<String, &'static str> {
+    let pdf = Pdf::new(content).map_err(|error| match error {
+        LoadPdfError::Decryption(_) => "it needs a password",
+        _ => "it is damaged",
+    })?;
+    let settings = InterpreterSettings { render_content: RenderContent::PAGE, ..InterpreterSettings::default() };
+    let (cache, mut text) = (InterpreterCache::new(), String::new());
+    for source in pdf.pages().iter() {
+        let mut context =
+            Context::new(Affine::IDENTITY, Rect::new(0.0, 0.0, 1.0, 1.0), &cache, pdf.xref(), settings.clone());
+        let mut page = Page::default();
+        interpret_page(source, &mut context, &mut page);
+        text += &layout::text(page.letters);
+        if text.len() > max_bytes {
+            return Ok(text);
+        }
     }
-    let mut layout = Layout::default();
-    pdf_extract::output_doc(&document, &mut layout)?;
-    layout.text.extend(document.objects.values().filter_map(|object| filled_field(object.as_dict().ok()?)));
-    Ok(layout.text)
+    text.extend(pdf.objects().into_iter().filter_map(|object| filled_field(&object.into_dict()?)));
+    Ok(text)
 }
 
-fn filled_field(field: &Dictionary) -> Option<String> {
-    let read = |key: &[u8]| match field.get(key).ok()? {
-        Object::Name(name) => String::from_utf8(name.clone()).ok(),
-        string => decode_text_string(string).ok().filter(|text| !text.is_empty()),
+fn filled_field(field: &Dict<'_>) -> Option<String> {
+    let read = |key: &str| match field.get::<Object<'_>>(key)? {
+        Object::Name(name) => Some(name.as_str().to_owned()),
+        Object::String(string) => Some(decode(&string)).filter(|text| !text.is_empty()),
+        _ => None,
     };
-    Some(format!("{}: {}\n", read(b"TU").or_else(|| read(b"T"))?, read(b"V")?))
+    Some(format!("{}: {}\n", read("TU").or_else(|| read("T"))?, read("V")?))
 }
 
-impl OutputDev for Layout {
-    fn output_character(
-        &mut self,
-        place: &Transform,
-        width: f64,
-        spacing: f64,
-        font_size: f64,
-        letter: &str,
-    ) -> Result<(), OutputError> {
-        // Positions count along and across the direction of writing, because pages can be turned.
-        let scale = place.m11.hypot(place.m12);
-        let left = (place.m31 * place.m11 + place.m32 * place.m12) / scale;
-        let baseline = (place.m32 * place.m11 - place.m31 * place.m12) / scale;
-        let size = (font_size * scale).abs();
-        let end = left + width * size + spacing.min(WORD_GAP * font_size) * scale;
-        match self.lines.last_mut().filter(|line| (baseline - line.baseline).abs() < LINE_STEP * line.size) {
-            Some(line) => {
-                line.add(left, baseline, letter);
-                line.end = end;
+fn decode(string: &object::String<'_>) -> String {
+    let bytes = string.as_bytes();
+    match encoding_rs::Encoding::for_bom(bytes) {
+        Some((encoding, _)) => encoding.decode(bytes).0.into_owned(),
+        None => {
+            let own = |byte: u8| OWN_LETTERS.chars().nth(usize::from(byte.checked_sub(0x80)?));
+            bytes.iter().map(|byte| own(*byte).unwrap_or(char::from(*byte))).collect()
+        }
+    }
+}
+
+/// True if the file lacks the font. hayro then stretches each glyph of a substitute to the width that the file states.
+fn is_stretched(glyphs: &[PositionedGlyph<'_>]) -> bool {
+    let scale = |glyph: &PositionedGlyph<'_>| glyph.transform().determinant();
+    match glyphs {
+        [only] => matches!(&**only, Glyph::Outline(outline) if outline.font_data().is_none()),
+        _ => glyphs.windows(2).any(|pair| (scale(&pair[0]) / scale(&pair[1]) - 1.0).abs() > 1e-3),
+    }
+}
+
+/// Places a glyph along and across its direction of writing, because pages can be turned.
+fn letter(glyph: &PositionedGlyph<'_>, transform: Affine, mode: WritingMode, is_stretched: bool) -> Letter {
+    let transform = transform * glyph.transform();
+    let origin = transform * Point::ZERO;
+    let on_page = |x: f64, y: f64| transform * Point::new(x, y) - origin;
+    let (forward, advance) = match (mode, &**glyph) {
+        (WritingMode::Vertical, _) => (on_page(0.0, -1.0), Some(EM as f32)),
+        (_, Glyph::Outline(outline)) => (on_page(1.0, 0.0), outline.advance_width()),
+        (_, Glyph::Type3(drawn)) => (on_page(1.0, 0.0), drawn.advance_width()),
+    };
+    let scale = if is_stretched { on_page(0.0, 1.0) } else { forward }.length();
+    let (along, width) = (forward.normalize(), scale * f64::from(advance.unwrap_or_default()));
+    let left = origin.to_vec2().dot(along);
+    let text = match glyph.as_unicode() {
+        Some(BfString::Char(letter)) => letter.to_string(),
+        Some(BfString::String(text)) => text,
+        None => String::new(),
+    };
+    let (baseline, size) = (origin.to_vec2().dot(Vec2::new(-along.y, along.x)), on_page(0.0, EM).length().max(width));
+    Letter { text: plain(&text), left, right: left + width, baseline, size }
+}
+
+/// Spells out ligatures and the positional forms of Arabic.
+fn plain(text: &str) -> String {
+    let is_form = |letter: char| matches!(letter, '\u{fb00}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}');
+    let text: String = if text.contains(is_form) { text.nfkc().collect() } else { text.into() };
+    text.replace(char::is_whitespace, " ").replace(char::is_control, "")
+}
+
+impl Device<'_> for Page {
+    fn draw_glyph_run(&mut self, run: &GlyphRun<'_, '_>, props: DrawProps<'_>, _: &DrawMode) {
+        let is_stretched = is_stretched(run.glyphs());
+        let letters = run.glyphs().iter().map(|glyph| letter(glyph, props.transform, run.writing_mode(), is_stretched));
+        let mut letters = Vec::from_iter(letters.filter(|letter| letter.left.is_finite()));
+        let tracking = letters.windows(2).map(|pair| pair[1].left - pair[0].right).reduce(f64::min).unwrap_or(0.0);
+        for letter in &mut letters {
+            letter.right += tracking.max(0.0).min(MAX_TRACKING * letter.size);
+            if let Some(replacement) = self.replacements.iter_mut().flatten().next() {
+                letter.text = std::mem::take(replacement);
             }
-            None => self.lines.push(Line { baseline, size, end, is_raised: false, cells: vec![(left, letter.into())] }),
         }
-        Ok(())
+        self.letters.extend(letters);
     }
 
-    fn end_page(&mut self) -> Result<(), OutputError> {
-        let lines = std::mem::take(&mut self.lines);
-        let margin = lines.iter().filter(|line| line.is_row()).map(|line| line.cells[0].0).fold(f64::MAX, f64::min);
-        let belong_together = |upper: &Line, lower: &Line| {
-            (upper.is_row() && lower.is_row()) || (upper.baseline - lower.baseline).abs() <= PARAGRAPH_STEP * lower.size
-        };
-        for paragraph in lines.chunk_by(belong_together) {
-            self.text.extend(paragraph.iter().map(|line| line.text(margin) + "\n"));
-            self.text.push('\n');
-        }
-        Ok(())
+    fn begin_marked_content(&mut self, _: &[u8], properties: Option<&Dict<'_>>) {
+        let replacement = properties.and_then(|properties| properties.get::<object::String<'_>>("ActualText"));
+        self.replacements.push(replacement.map(|text| plain(&decode(&text))).filter(|text| !text.is_empty()));
     }
 
-    fn begin_page(&mut self, _: u32, _: &MediaBox, _: Option<(f64, f64, f64, f64)>) -> Result<(), OutputError> {
-        Ok(())
+    fn end_marked_content(&mut self) {
+        self.replacements.pop();
     }
 
-    fn begin_word(&mut self) -> Result<(), OutputError> {
-        Ok(())
-    }
+    fn draw_path(&mut self, _: &BezPath, _: DrawProps<'_>, _: &DrawMode) {}
 
-    fn end_word(&mut self) -> Result<(), OutputError> {
-        Ok(())
-    }
+    fn draw_image(&mut self, _: Image<'_, '_>, _: ImageDrawProps<'_>) {}
 
-    fn end_line(&mut self) -> Result<(), OutputError> {
-        Ok(())
-    }
-}
+    fn push_clip_path(&mut self, _: &ClipPath) {}
 
-impl Line {
-    fn add(&mut self, left: f64, baseline: f64, letter: &str) {
-        let gap = (left - self.end) / self.size;
-        let was_raised =
-            std::mem::replace(&mut self.is_raised, baseline - self.baseline > SUPERSCRIPT_RISE * self.size);
-        let Some((_, cell)) = self.cells.last_mut().filter(|_| gap.abs() < CELL_GAP) else {
-            return self.cells.push((left, letter.into()));
-        };
-        if letter != " " && !cell.ends_with(' ') {
-            cell.extend((gap > WORD_GAP).then_some(' ').or((self.is_raised && !was_raised).then_some('^')));
-        }
-        cell.push_str(letter);
-    }
+    fn pop_clip(&mut self) {}
 
-    fn is_row(&self) -> bool {
-        self.cells.len() > 1
-    }
+    fn push_transparency_group(&mut self, _: f32, _: Option<SoftMask<'_>>, _: BlendMode, _: bool, _: bool) {}
 
-    /// Puts the cells of a row below those of the other rows.
-    fn text(&self, margin: f64) -> String {
-        let mut text = String::new();
-        for (left, cell) in &self.cells {
-            let column = if self.is_row() { MAX_COLUMN.min(((left - margin) / POINTS_PER_COLUMN) as usize) } else { 0 };
-            text += &" ".repeat(column - text.chars().take(column).count());
-            text.extend([cell, "  "]);
-        }
-        text.trim_end().to_owned()
-    }
+    fn pop_transparency_group(&mut self) {}
 }
