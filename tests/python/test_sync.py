@@ -221,3 +221,35 @@ def test_sync_removes_only_content_that_a_user_had_seen_and_given_up(lab):
         for folder in ["one", "two"]:
             shutil.rmtree(folder)
             os.mkdir(folder)
+
+
+def test_private_file_stays_private_in_a_conflict_and_on_another_machine(lab):
+    lab.sh(f"umask 022; echo first >one/.env; chmod 600 one/.env; echo >one/open; {SYNC} one; {SYNC} two")
+    lab.sh("umask 022; conclave room files get lab / got; echo mine >one/.env")
+    lab.put("lab", ".env", b"theirs")
+    lab.sh(f"umask 022; {SYNC} one")
+    paths = ["one/.env", *Path("one").glob(".env.conflict-*"), "two/.env", "got/.env", "two/open"]
+    assert [Path(path).stat().st_mode & 0o777 for path in paths] == [0o600] * 4 + [0o644]
+    shutil.rmtree("got")
+
+
+def test_file_or_folder_that_gets_a_name_outside_utf8_stays_in_the_room(lab):
+    lab.sh(f"mkdir one/d; echo a >one/a; echo b >one/d/b; echo c >one/c; {SYNC} one; rm one/c")
+    Path("one/a").rename(os.fsdecode(b"one/\xe4"))
+    Path("one/d").rename(os.fsdecode(b"one/\xfc"))
+    lab.sh.refused(f"{SYNC} one", "not UTF-8")
+    assert set(lab.files("lab")) == {"a", "d/b"}
+    Path(os.fsdecode(b"one/\xe4")).rename("one/ä")
+    shutil.rmtree(os.fsdecode(b"one/\xfc"))
+    lab.sh(f"{SYNC} one")
+    assert set(lab.files("lab")) == {"ä"}
+
+
+def test_file_that_changes_during_put_is_not_stored(lab):
+    Path("one/data").write_bytes(bytes(8 << 20))
+    command = ["conclave", "room", "files", "put", "lab", "one/data", "data"]
+    put = subprocess.Popen(command, env=lab.sh.variables, stderr=subprocess.PIPE)
+    for counter in itertools.takewhile(lambda _: put.poll() is None, itertools.count()):
+        os.utime("one/data", (counter, counter))
+    assert b"changed during the upload" in put.stderr.read()
+    assert lab.files("lab") == {}

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use conclave_proto::v1;
 use indicatif::ProgressBar;
 
-use super::local::{Draft, Folder, Kind, is_mark, is_reserved};
+use super::local::{Draft, Folder, Kind, is_labelled_private, is_mark, is_reserved};
 use super::progress::{self, Batch};
 use super::remote::Remote;
 use super::{last_name, print_files};
@@ -78,7 +78,7 @@ fn draft(folder: &Folder, path: &str, file: &v1::File) -> Result<Draft> {
     let kind = Kind::of_labels(&file.metadata);
     let replaces_link = folder.stamp(path)?.is_some_and(|stamp| stamp.is_link());
     ensure!(!replaces_link || kind == Some(Kind::Link), "the local path is a symbolic link; remove the link");
-    folder.draft(path, kind)
+    folder.draft_for(path, kind, is_labelled_private(&file.metadata))
 }
 
 /// The local folder of a download.

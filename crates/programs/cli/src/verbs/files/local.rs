@@ -26,8 +26,8 @@ use rustix::io::Errno;
 use super::last_name;
 pub use draft::Draft;
 pub use exclusion::Exclusion;
-pub use stamp::{Kind, Stamp};
-pub use tree::{Skipped, Tree};
+pub use stamp::{Kind, PRIVATE, Stamp, is_labelled_private};
+pub use tree::{MISNAMED, Skipped, Tree};
 
 /// The name of the empty file by which a room keeps an empty folder. Locally, it exists while its folder is empty.
 const FOLDER_MARK: &str = ".conclave-folder";
@@ -148,6 +148,12 @@ impl Folder {
         }
         let stat = self.stat(path)?.filter(|stat| !FileType::from_raw_mode(stat.st_mode).is_dir());
         stat.map(|stat| Stamp::of(&stat).context("the local path is a special file")).transpose()
+    }
+
+    /// True for a file that only its owner may use.
+    pub fn is_private(&self, path: &str) -> bool {
+        let is_private = |stat: Stat| FileType::from_raw_mode(stat.st_mode).is_file() && stat.st_mode & 0o077 == 0;
+        !self.is_shared && self.stat(path).ok().flatten().is_some_and(is_private)
     }
 
     /// True if `path` is a folder on another disk than its parent.

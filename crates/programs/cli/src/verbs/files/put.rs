@@ -1,8 +1,9 @@
 //! Implements `conclave room files put`.
 
 use std::fs::File;
-use std::io::Read;
+use std::os::fd::AsFd;
 use std::path::Path;
+use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail, ensure};
 use conclave_proto::v1;
@@ -23,9 +24,9 @@ struct Uploader<'a> {
 
 pub async fn run(remote: &Remote, output: Output, arguments: &PutFilesArgs) -> Result<()> {
     let source = arguments.source.as_path();
-    let (path, size, content): (String, Option<u64>, Box<dyn Read>) = if source == Path::new("-") {
+    let (path, size, content): (String, Option<u64>, File) = if source == Path::new("-") {
         let Some(Place::FileOrFolder(path)) = &arguments.path else { bail!("standard input has no name: give PATH") };
-        (path.to_string(), None, Box::new(std::io::stdin()))
+        (path.to_string(), None, std::io::stdin().as_fd().try_clone_to_owned()?.into())
     } else if source.is_dir() {
         return put_folder(remote, output, arguments).await;
     } else {
@@ -35,7 +36,7 @@ pub async fn run(remote: &Remote, output: Output, arguments: &PutFilesArgs) -> R
             folder => folder.path_for(own_name(source)?),
         };
         // Pipes and the files of /proc report a size of 0.
-        (path, Some(file.metadata()?.len()).filter(|size| *size > 0), Box::new(file))
+        (path, Some(file.metadata()?.len()).filter(|size| *size > 0), file)
     };
     if own_name(source).is_ok_and(|name| arguments.choice.exclude.iter().any(|exclusion| exclusion.covers(name))) {
         return print_files(output, &[], &[]);
@@ -64,7 +65,7 @@ async fn put_folder(remote: &Remote, output: Output, arguments: &PutFilesArgs) -
     let paths: Vec<String> = files.into_keys().collect();
     let mut batch = Batch::run(&paths, &uploader.bar, async |path: &str| {
         let file = folder.open(path)?.context("the local file is gone")?;
-        uploader.put(&format!("{prefix}{path}"), Some(file.metadata()?.len()), Box::new(file)).await
+        uploader.put(&format!("{prefix}{path}"), Some(file.metadata()?.len()), file).await
     })
     .await;
     drop(uploader);
@@ -76,7 +77,7 @@ async fn put_folder(remote: &Remote, output: Output, arguments: &PutFilesArgs) -
 }
 
 impl Uploader<'_> {
-    async fn put(&self, path: &str, size: Option<u64>, content: Box<dyn Read>) -> Result<v1::File> {
+    async fn put(&self, path: &str, size: Option<u64>, content: File) -> Result<v1::File> {
         let Uploader { remote, arguments, bar } = self;
         if arguments.choice.dry_run {
             return self.rehearse(path, size).await;
@@ -94,7 +95,15 @@ impl Uploader<'_> {
             Some(upload) => remote.client.resume_upload(options, upload),
             None => remote.client.upload(options),
         };
-        send(content, &mut writer, bar).await?;
+        let before = version(&content)?;
+        let sent = send(&content, &mut writer, bar).await;
+        if version(&content)? != before {
+            writer.abort().await;
+            bail!(
+                "the file changed during the upload, so nothing was stored; try again when it rests, or upload a copy"
+            );
+        }
+        sent?;
         Ok(writer.finish().await?)
     }
 
@@ -108,6 +117,12 @@ impl Uploader<'_> {
         self.bar.suspend(|| eprintln!("would {} {path:?}", if etag.is_some() { "replace" } else { "create" }));
         Ok(v1::File { path: path.to_owned(), size_bytes: size.unwrap_or(0), ..Default::default() })
     }
+}
+
+/// Returns what a write changes, or `None` for a pipe and the like.
+fn version(file: &File) -> Result<Option<(u64, SystemTime)>> {
+    let metadata = file.metadata()?;
+    Ok((metadata.is_file() && metadata.len() > 0).then_some((metadata.len(), metadata.modified()?)))
 }
 
 fn own_name(source: &Path) -> Result<&str> {

@@ -25,10 +25,17 @@ pub struct Draft {
 impl Folder {
     /// Starts a file that will replace the one at `path`. It has the same permissions, except as `kind` says.
     pub fn draft(&self, path: &str, kind: Option<Kind>) -> Result<Draft> {
+        self.draft_for(path, kind, false)
+    }
+
+    /// With `is_private`, a file that replaces none is only for its owner.
+    pub fn draft_for(&self, path: &str, kind: Option<Kind>, is_private: bool) -> Result<Draft> {
         let parent = self.parent(path, MissingFolder::Create).map_err(explain)?;
         let temporary_name = format!("{RESERVED}{:016x}", getrandom::u64()?);
         let flags = OPEN | OFlags::RDWR | OFlags::CREATE | OFlags::EXCL;
-        let file = openat(&parent, temporary_name.as_str(), flags, Mode::from_raw_mode(0o666)).map_err(explain)?;
+        // Whoever opened a readable draft could go on reading it.
+        let mode = Mode::from_raw_mode(if is_private || self.is_private(path) { 0o600 } else { 0o666 });
+        let file = openat(&parent, temporary_name.as_str(), flags, mode).map_err(explain)?;
         let draft = Draft { file: file.into(), parent, temporary_name, name: last_name(path).to_owned(), kind };
         // The lock tells this file from the remains of a killed command.
         let _ = draft.file.try_lock();

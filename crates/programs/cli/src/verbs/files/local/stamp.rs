@@ -7,6 +7,11 @@ use serde::{Deserialize, Serialize};
 
 /// The key of the label in which a room's file has its [`Kind`].
 const LABEL: &str = "conclave.kind";
+/// The label of a room's file that only its owner could read when it was uploaded.
+pub const PRIVATE: (&str, &str) = ("conclave.mode", "private");
+
+/// The fields of a [`Stamp`] that stay when the file is moved.
+pub type Identity = (u64, u64, (i64, i64));
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -71,8 +76,11 @@ impl Stamp {
         self.kind == Some(Kind::Link)
     }
 
-    /// Returns the fields that stay when the file is moved.
-    pub fn identity(&self) -> (u64, u64, (i64, i64)) {
+    pub fn identity(&self) -> Identity {
         (self.inode, self.size_bytes, self.modified)
     }
+}
+
+pub fn is_labelled_private(labels: &BTreeMap<String, String>) -> bool {
+    labels.get(PRIVATE.0).is_some_and(|word| word == PRIVATE.1)
 }

@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
 
 use anyhow::Result;
-use rustix::fs::{AtFlags, Dir, FileType, Stat, fstat, statat};
+use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, fstat, openat, statat};
 use rustix::io::Errno;
 
-use super::{FOLDER_MARK, Folder, MissingFolder, Stamp, below, explain, folders_above, is_reserved};
+use super::stamp::Identity;
+use super::{FOLDER_MARK, Folder, MissingFolder, OPEN, Stamp, below, explain, folders_above, is_reserved};
 use crate::verbs::files::last_name;
+
+pub const MISNAMED: &str = "has a name that is not UTF-8; rename it, or use --exclude";
 
 #[derive(Default)]
 pub struct Tree {
@@ -26,6 +29,8 @@ pub struct Tree {
 pub enum Skipped {
     Unsupported,
     Unreadable(String),
+    /// The name is not UTF-8. Has the files at or below it.
+    Misnamed(BTreeSet<Identity>),
 }
 
 /// Gets each folder with its prefix, before the folder is read.
@@ -62,6 +67,20 @@ impl Tree {
         folders_above(path).chain([path]).any(|path| self.skipped.contains_key(path))
     }
 
+    pub fn misnamed(&self) -> impl Iterator<Item = &BTreeSet<Identity>> {
+        self.skipped.values().filter_map(|why| if let Skipped::Misnamed(files) = why { Some(files) } else { None })
+    }
+
+    fn add_misnamed(&mut self, folder: &Folder, parent: &OwnedFd, prefix: &str, name: &[u8]) {
+        let path = format!("{prefix}{}", String::from_utf8_lossy(name));
+        // Several names can look the same.
+        if !folder.excludes(&path)
+            && let Skipped::Misnamed(files) = self.skipped.entry(path).or_insert(Skipped::Misnamed(BTreeSet::new()))
+        {
+            collect_files(parent, name, files);
+        }
+    }
+
     fn read_folders(&mut self, folder: &Folder, mut paths: Vec<String>, visit: Visitor<'_>) {
         while let Some(path) = paths.pop() {
             match self.read_folder(folder, &format!("{path}/"), visit) {
@@ -96,10 +115,7 @@ impl Tree {
                     };
                     subfolders.extend(self.add(folder, format!("{prefix}{name}"), stat));
                 }
-                Err(other) => drop(
-                    self.skipped
-                        .insert(format!("{prefix}{}", String::from_utf8_lossy(other.as_bytes())), Skipped::Unsupported),
-                ),
+                Err(other) => self.add_misnamed(folder, &opened, prefix, other.as_bytes()),
             }
         }
         // A deleted folder also reads as empty.
@@ -132,12 +148,23 @@ impl Tree {
 impl Skipped {
     pub fn describe(&self, path: &str) -> String {
         match self {
-            Skipped::Unsupported => {
-                format!("notice: {path:?} is left out: it is a special file, or its name is not UTF-8")
-            }
+            Skipped::Unsupported => format!("notice: {path:?} is left out: it is a special file"),
+            Skipped::Misnamed(_) => format!("error: {path:?} {MISNAMED}"),
             Skipped::Unreadable(cause) => {
                 format!("error: {path:?} cannot be read: {cause}; allow that, or use --exclude")
             }
+        }
+    }
+}
+
+fn collect_files(parent: &OwnedFd, name: &[u8], files: &mut BTreeSet<Identity>) {
+    match openat(parent, name, OPEN | OFlags::DIRECTORY, Mode::empty()) {
+        Ok(folder) => {
+            names(&folder).into_iter().flatten().flatten().for_each(|name| collect_files(&folder, &name, files))
+        }
+        Err(_) => {
+            let stamp = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW).ok().and_then(|stat| Stamp::of(&stat));
+            files.extend(stamp.map(|stamp| stamp.identity()));
         }
     }
 }

@@ -15,7 +15,7 @@ use super::state::{Change, Synced};
 use super::view::View;
 use super::{Syncer, guard};
 use crate::verbs::files::last_name;
-use crate::verbs::files::local::{Skipped, below, folders_above, is_mark};
+use crate::verbs::files::local::{MISNAMED, Skipped, below, folders_above, is_mark};
 use crate::verbs::files::progress::{self, CONCURRENT_FILES};
 
 /// Number of steps whose results are recorded at once.
@@ -86,6 +86,7 @@ impl Pass<'_> {
         for (path, why) in local.skipped.iter().filter(|(path, why)| reported.get(*path) != Some(why)) {
             match why {
                 Skipped::Unsupported => self.syncer.warn(&why.describe(path)),
+                Skipped::Misnamed(_) => drop(self.failures.insert(path.clone(), anyhow::anyhow!(MISNAMED))),
                 Skipped::Unreadable(cause) => drop(
                     self.failures
                         .insert(path.clone(), anyhow::anyhow!("cannot be read: {cause}; allow that, or use --exclude")),
@@ -109,6 +110,9 @@ impl Pass<'_> {
             }
             match self.view.sides(&path).decide(|| folder.checksums(&path)) {
                 Ok(Some(Step::Upload(_) | Step::DeleteRemote)) if arguments.read_only => {}
+                Ok(Some(Step::DeleteRemote)) if self.view.is_misnamed(&path) => {
+                    self.view.failed.insert(path, Instant::now());
+                }
                 Ok(Some(Step::Download)) if arguments.for_container && folder.has_writer(&path) => {
                     steps.insert(path, Step::SetAside);
                 }
@@ -210,9 +214,8 @@ impl Pass<'_> {
         for chunk in Vec::from_iter(steps).chunks(RECORDED_AT_ONCE) {
             self.announce(chunk)?;
             let (syncer, view, bar) = (self.syncer, &*self.view, &bar);
-            let runs = stream::iter(chunk).map(|&(path, step)| async move {
-                (path, Box::pin(syncer.run_step(path, *step, view.sides(path), bar)).await)
-            });
+            let runs = stream::iter(chunk)
+                .map(|&(path, step)| async move { (path, Box::pin(syncer.run_step(path, *step, view, bar)).await) });
             let mut runs = runs.buffer_unordered(CONCURRENT_FILES);
             let mut done = Vec::new();
             let mut result = Ok(());

@@ -9,10 +9,11 @@ use indicatif::ProgressBar;
 use serde_json::json;
 
 use super::Syncer;
-use super::plan::{Sides, Step};
+use super::plan::Step;
+use super::view::View;
 use crate::flags::Output;
 use crate::verbs::files::last_name;
-use crate::verbs::files::local::{Kind, Stamp, is_mark};
+use crate::verbs::files::local::{Kind, PRIVATE, Stamp, is_labelled_private, is_mark};
 use crate::verbs::files::remote::send;
 use crate::verbs::print;
 
@@ -25,13 +26,15 @@ pub type Agreed = Option<(File, Stamp)>;
 
 impl Syncer {
     /// Runs any step but [`Step::SetAside`].
-    pub(super) async fn run_step(&self, path: &str, step: Step, sides: Sides<'_>, bar: &ProgressBar) -> Result<Agreed> {
+    pub(super) async fn run_step(&self, path: &str, step: Step, view: &View, bar: &ProgressBar) -> Result<Agreed> {
+        let sides = view.sides(path);
         let agreed = match (step, sides.local, sides.remote) {
             (Step::Upload(kind), Some(local), replaces) => {
                 Some((self.upload(path, local, kind, replaces, bar).await?, local))
             }
             (Step::Download, replaces, Some(remote)) => {
-                Some((remote.clone(), self.download(path, remote, replaces, bar).await?))
+                let is_private = is_labelled_private(&remote.metadata) || self.has_private_copy(view, path);
+                Some((remote.clone(), self.download(path, remote, replaces, is_private, bar).await?))
             }
             (Step::DeleteLocal, local, _) => self.delete_local(path, local).await.map(|()| None)?,
             (Step::DeleteRemote, _, Some(remote)) => self.delete_remote(path, &remote.etag).await.map(|()| None)?,
@@ -43,12 +46,17 @@ impl Syncer {
 
     /// Gives a file, link or folder a name that marks a conflict, and returns the new path.
     pub(super) fn set_aside(&self, path: &str) -> Result<String> {
-        let name = last_name(path);
-        let end = (0..=name.len().min(MAX_STEM_BYTES)).rfind(|end| name.is_char_boundary(*end)).unwrap_or(0);
-        let copy = format!("{}.conflict-{:08x}", &path[..path.len() - name.len() + end], getrandom::u32()?);
+        let copy = format!("{}{:08x}", start_of_copies(path), getrandom::u32()?);
         self.folder.rename(path, last_name(&copy))?;
         self.report(Step::SetAside, &copy);
         Ok(copy)
+    }
+
+    /// True if a conflict has moved a private file away from this path.
+    fn has_private_copy(&self, view: &View, path: &str) -> bool {
+        let start = start_of_copies(path);
+        let after = view.local.entries.range(start.clone()..).map(|(copy, _)| copy);
+        after.take_while(|copy| copy.starts_with(&start)).any(|copy| self.folder.is_private(copy))
     }
 
     pub(super) fn report(&self, step: Step, path: &str) {
@@ -87,6 +95,7 @@ impl Syncer {
             options.metadata.clone_from(&file.metadata);
         }
         options.metadata.extend(kind.map(Kind::label));
+        options.metadata.extend(self.folder.is_private(path).then(|| (PRIVATE.0.into(), PRIVATE.1.into())));
         let mut writer = self.remote.client.upload(options);
         if let Err(error) = send(source, &mut writer, bar).await.and_then(|()| self.expect_sent(path, local)) {
             writer.abort().await;
@@ -95,9 +104,16 @@ impl Syncer {
         Ok(writer.finish().await?)
     }
 
-    async fn download(&self, path: &str, file: &File, replaces: Option<Stamp>, bar: &ProgressBar) -> Result<Stamp> {
+    async fn download(
+        &self,
+        path: &str,
+        file: &File,
+        replaces: Option<Stamp>,
+        is_private: bool,
+        bar: &ProgressBar,
+    ) -> Result<Stamp> {
         self.expect(path, replaces)?;
-        let mut draft = self.folder.draft(path, Kind::of_labels(&file.metadata))?;
+        let mut draft = self.folder.draft_for(path, Kind::of_labels(&file.metadata), is_private)?;
         self.remote.download_version(&self.in_room(path), &file.etag, &mut draft.file, bar).await?;
         // After a power cut, a truncated file would otherwise be uploaded as a change.
         draft.file.sync_all()?;
@@ -141,4 +157,10 @@ impl Syncer {
     fn in_room(&self, path: &str) -> String {
         self.arguments.path.prefix() + path
     }
+}
+
+/// Returns the path of a conflict's copy, without its id.
+fn start_of_copies(path: &str) -> String {
+    let name = last_name(path);
+    format!("{}.conflict-", &path[..path.len() - name.len() + name.floor_char_boundary(MAX_STEM_BYTES)])
 }

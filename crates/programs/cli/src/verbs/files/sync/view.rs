@@ -78,7 +78,9 @@ impl View {
         let Some(mut paths) = self.remote.refresh(remote, folder).await? else { return Ok(false) };
         paths
             .extend(self.failed.iter().filter(|(_, time)| time.elapsed() >= RETRY_AFTER).map(|(path, _)| path.clone()));
-        match self.notices.take().filter(|_| Instant::now() < self.next_scan) {
+        // Nothing reports the files that arrive in a folder whose name is not UTF-8.
+        let is_complete = |noticed: &BTreeSet<String>| noticed.is_empty() || self.local.misnamed().next().is_none();
+        match self.notices.take().filter(|noticed| Instant::now() < self.next_scan && is_complete(noticed)) {
             Some(noticed) => paths.extend(noticed),
             None => self.scan(folder)?,
         }
@@ -96,6 +98,12 @@ impl View {
             local: self.local.entries.get(path).copied(),
             remote: self.remote.files.get(path),
         }
+    }
+
+    /// True if the file that was at `path` now has a name that the room cannot take.
+    pub fn is_misnamed(&self, path: &str) -> bool {
+        let identity = self.state.files.get(path).map(|synced| synced.stamp.identity());
+        identity.is_some_and(|identity| self.local.misnamed().any(|files| files.contains(&identity)))
     }
 
     fn scan(&mut self, folder: &Folder) -> Result<()> {
