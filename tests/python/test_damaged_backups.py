@@ -142,3 +142,17 @@ def test_next_backup_repairs_and_prune_waits_for_it(saved):
     assert set(Path("backups/parts/parts").rglob("*")) == foreign
     saved.sh("rm -r backups/parts/parts")
     saved.sh.refused("echo another token of a cluster >t; conclave backup verify --cluster-token-file t", "another cluster token")
+
+
+def test_lost_database_is_left_out_and_a_vanished_repository_is_noticed(cluster):
+    cluster.start(CONCLAVE_BACKUP_REPOSITORY="backups")
+    cluster.add_table_server()
+    cluster.sh("conclave rooms create lab; for name in shop small; do conclave room sql create lab $name; done")
+    cluster.sh("conclave room sql run lab shop 'CREATE TABLE t AS SELECT randomblob(6000000)'")
+    cluster.sh("conclave backup create; mv backups unmounted; mkdir backups")
+    cluster.sh.refused("conclave backup create", "mount its disk")
+    cluster.sh("conclave backup create --new-repository")
+    max((cluster.sh.folder / "backups/parts").rglob("*"), key=os.path.getsize).unlink()
+    assert "databases/shop" in cluster.restore("--output json --accept-losses")
+    cluster.add_table_server()
+    assert [database["name"] for database in cluster.sh.json("conclave room sql list lab")] == ["small"]

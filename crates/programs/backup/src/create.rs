@@ -9,9 +9,10 @@
 mod copy;
 mod predecessor;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use conclave_cluster::{ClusterTable, MetaClient};
 use conclave_edge::{Edge, Room, Transaction};
 use conclave_objects::Objects;
@@ -26,6 +27,7 @@ use crate::manifest::check_level;
 use crate::progress::note;
 use crate::repository::MANIFESTS;
 use crate::snapshot::HostLost;
+use crate::store::Store;
 use crate::verify::{self, Share};
 use crate::{Manifest, Repository};
 use predecessor::Predecessor;
@@ -37,6 +39,8 @@ const MAX_ATTEMPTS: u32 = 10;
 pub const LEADER_PATIENCE: Duration = Duration::from_secs(60);
 /// Time to wait for the room that records backups, if its shard may be down.
 const RECORD_WITHIN: Duration = Duration::from_secs(5);
+/// Time for which the cluster remembers that a folder has held its backups.
+const PLACE_REMEMBERED_FOR: Duration = Duration::from_hours(365 * 24);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The remedy that goes with a new partial backup.
 pub const AFTER_PARTIAL: &str = "see `conclave status`, and take another backup once all groups serve";
@@ -54,6 +58,8 @@ pub struct Creation {
     /// True to write the parts that the repository already has again, which repairs them.
     pub is_full: bool,
     pub accepts_missing_objects: bool,
+    /// True to start again where the cluster's backups have vanished.
+    pub starts_anew: bool,
     /// The parts that are read, and repaired if need be, before the backup counts as good.
     pub verified: Option<Share>,
     /// Time to wait until every group has a leader. Afterwards the backup is partial.
@@ -90,6 +96,7 @@ impl Creation {
                 transaction.delete(SUCCESSOR_KEY);
                 if !backup.is_partial() {
                     transaction.put(LAST_BACKUP_KEY, &backup.time_ms);
+                    transaction.put_with_ttl(&self.place_key(), &backup.id(), PLACE_REMEMBERED_FOR);
                     let unrecorded =
                         || format!("backup {} is complete, but the cluster did not record it", backup.id());
                     Box::pin(transaction.commit(&room)).await.with_context(unrecorded)?;
@@ -105,6 +112,7 @@ impl Creation {
     async fn write_under_lock(&self, room: &Room) -> Result<Manifest> {
         let Repository { store, .. } = &self.repository;
         let prepare = async {
+            Box::pin(self.check_not_vanished(room)).await?;
             self.repository.prepare().await?;
             Predecessor::read(self, room).await
         };
@@ -122,6 +130,29 @@ impl Creation {
             Ok(backup)
         };
         lock.hold(&self.stop, Box::pin(work)).await
+    }
+
+    /// Keeps the empty folder of an unmounted disk from becoming a second repository.
+    async fn check_not_vanished(&self, room: &Room) -> Result<()> {
+        let Store::Folder(folder) = &self.repository.store else { return Ok(()) };
+        if self.starts_anew || Repository::is_in(folder) {
+            return Ok(());
+        }
+        // The room is down if its shard is, which must not prevent a partial backup.
+        let Ok(Ok(Some(last))) = timeout(RECORD_WITHIN, Box::pin(room.get::<String>(&self.place_key()))).await else {
+            return Ok(());
+        };
+        let remedy = "mount its disk, or start again with `conclave backup create --new-repository`";
+        bail!("{} held the backup {}, and holds no repository now: {remedy}", folder.display(), last.value)
+    }
+
+    /// Returns the key under which this cluster remembers its newest backup at the repository's place.
+    fn place_key(&self) -> String {
+        let place = match &self.repository.store {
+            Store::Folder(folder) => std::path::absolute(folder).unwrap_or_default(),
+            Store::Objects(..) => PathBuf::new(),
+        };
+        format!("backup/places/{}/{:08x}", self.table.cluster, crc32c::crc32c(place.as_os_str().as_encoded_bytes()))
     }
 
     async fn check(&self, backup: &Manifest) -> Result<()> {

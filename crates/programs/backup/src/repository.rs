@@ -60,6 +60,11 @@ impl Repository {
         Ok(Repository { store, key: Arc::new(key), patience: Duration::ZERO })
     }
 
+    /// True unless the folder surely lacks a repository.
+    pub(crate) fn is_in(folder: &std::path::Path) -> bool {
+        [HEADER].into_iter().chain(MANIFESTS).any(|name| folder.join(name).try_exists().unwrap_or(true))
+    }
+
     /// Allows slow lines, and repeats failed requests for this time. That also applies to the object store of files.
     #[must_use]
     pub fn patient(self, patience: Duration) -> Repository {

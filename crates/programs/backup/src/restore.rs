@@ -7,17 +7,16 @@
 
 mod hold;
 mod load;
+mod remains;
 mod revocations;
 mod scratch;
 mod selection;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{Result, bail, ensure};
 use conclave_cluster::recovery;
 use conclave_objects::Objects;
-use conclave_room::backup::{own_ranges, salvage, shard_range};
 use conclave_storage::Engine;
 use conclave_types::{ClusterUuid, RoomUid};
 use futures::TryStreamExt;
@@ -110,7 +109,7 @@ impl Restore {
             }
             scratch.save(Stage::Salvaging)?;
             let mut table = self.backup.table()?;
-            remove_remains(&Tables(&*engine), table.shard_count(), &losses)?;
+            remains::remove(&Tables(&*engine), table.shard_count(), &losses)?;
             if self.selection.is_none() {
                 let revoked = Box::pin(Revoked::find(&self.repository, &self.backup)).await?;
                 Box::pin(revoked.end_room_keys(&self.repository, &Tables(&*engine))).await?;
@@ -144,20 +143,4 @@ impl Restore {
     fn wants_room(&self, room: RoomUid) -> bool {
         self.selection.as_ref().is_none_or(|only| only.rooms.contains(&room))
     }
-}
-
-fn remove_remains(tables: &Tables<'_>, shards: u16, losses: &Losses) -> Result<()> {
-    let shard_of = |room: &RoomUid| conclave_placement::shard_of(room.slot, shards);
-    let rooms = losses.rooms.iter().flat_map(|room| own_ranges(shard_of(room), *room));
-    rooms.chain(losses.shards.iter().copied().map(shard_range)).try_for_each(|keys| tables.delete(keys))?;
-    for (room, ranges) in &losses.content {
-        for lost in ranges {
-            tables.write(salvage::forget_content(tables, shard_of(room), *room, lost)?)?;
-        }
-    }
-    for shard in losses.rooms.iter().chain(losses.content.keys()).map(shard_of).collect::<BTreeSet<_>>() {
-        tables.write(salvage::forget_rooms(tables, shard, &losses.rooms)?)?;
-        tables.write(salvage::recount(tables, shard)?)?;
-    }
-    Ok(())
 }

@@ -176,6 +176,7 @@ pub async fn start(
         bytes_per_second: BYTES_PER_SECOND,
         is_full: false,
         accepts_missing_objects: false,
+        starts_anew: false,
         verified: None,
         patience: LEADER_PATIENCE,
         stop: CancellationToken::new(),

@@ -25,7 +25,7 @@ pub fn hold_effects(tables: &Tables<'_>, shards: u16, backup: &str) -> Result<()
     let writer = "conclave-backup".parse()?;
     let write = EntryWrite { room, key: HOLD_KEY.parse()?, writer, condition: None, return_previous: false };
     let value = format!("\"restored from backup {backup}; see `conclave backup allow-effects`\"").into();
-    let operation = PutEntry { write, value, headers: Default::default(), ttl_ms: None }.into();
+    let operation = PutEntry { write, value, headers: Default::default(), ttl_ms: None, keeps_expiry: false }.into();
     ensure!(matches!(apply(tables, shard, operation)?[..], [Outcome::EntryPut { .. }]), "effects cannot be held back");
     Ok(())
 }

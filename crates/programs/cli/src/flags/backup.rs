@@ -86,6 +86,9 @@ pub struct CreateArgs {
     /// Finish even if the object store has lost content of files
     #[arg(long)]
     pub accept_missing_objects: bool,
+    /// Start again in a folder from which this cluster's backups have vanished
+    #[arg(long)]
+    pub new_repository: bool,
     /// Read this share of the backup before it counts as good, and repair what is damaged: 1 to 100
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     pub verify: Option<u8>,

@@ -68,6 +68,7 @@ async fn create(arguments: &CreateArgs) -> Result<()> {
         verified: arguments.verify.map(Share::of_today),
         patience: arguments.wait,
         accepts_missing_objects: arguments.accept_missing_objects,
+        starts_anew: arguments.new_repository,
         stop: stop_on_signal(),
     };
     let backup = creation.run().await?;
