@@ -12,6 +12,9 @@ use conclave_types::Timestamp;
 use conclave_types::limits::{MAX_GROUP_BYTES, MAX_ITEM_TIME_MS, MAX_MESSAGE_ID_BYTES, MAX_PRIORITY};
 use prost::Message;
 
+/// A commit can write no more.
+const MAX_ITEM_FILES: usize = 128;
+
 /// Validates the delivery options of an item, and returns `None` if the item has none. `index` identifies the item in
 /// errors. `now` returns the room's current time. It is called only if the item has a delivery time, to check that this
 /// time is not too far in the future.
@@ -58,7 +61,12 @@ pub fn item_options(
     let keep_result_ms = item.keep_result.map(|time| crate::output::keep_ms(&name("keep_result"), time)).transpose()?;
     let given = |text: &str| (!text.is_empty()).then(|| Bytes::copy_from_slice(text.as_bytes()));
     let (group, message_id) = (given(&item.group), given(&item.message_id));
-    let options = ItemOptions { priority, not_before, ttl_ms, group, message_id, keep_result_ms };
+    if item.files.len() > MAX_ITEM_FILES {
+        return Err(invalid("files", &format!("must have at most {MAX_ITEM_FILES} paths")));
+    }
+    let files = item.files.iter().map(|path| path.parse().map_err(|_| invalid("files", "must be paths of files")));
+    let files = files.collect::<Result<_, _>>()?;
+    let options = ItemOptions { priority, not_before, ttl_ms, group, message_id, keep_result_ms, files };
     Ok((options != ItemOptions::default()).then_some(options))
 }
 

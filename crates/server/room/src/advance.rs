@@ -18,6 +18,7 @@ use conclave_types::{Revision, RoomUid, Timestamp};
 use crate::document::delete::delete_batch_of_clocks_and_versions;
 use crate::document::former;
 use crate::entry::expire::remove_expired_entries;
+use crate::file::attached::{Attached, delete_abandoned};
 use crate::file::expire::expire_content;
 use crate::keys::Due;
 use crate::message::trim::trim;
@@ -170,6 +171,7 @@ fn handle(
         | Due::Job(room, _)
         | Due::Stream(room, _)
         | Due::Pieces(room, ..)
+        | Due::Abandoned(room, ..)
         | Due::Dropped(room, _)
             if state.active_room(room)?.is_none() =>
         {
@@ -192,6 +194,7 @@ fn handle(
             session::expire(state, deadline, room, id, budget)
         }
         Due::Content(room, id) => expire_content(state, deadline, room, id, budget),
+        Due::Abandoned(room, id, path) => delete_abandoned(state, deadline, room, Attached { path, id }, budget),
         Due::Job(room, id) => job::expire::expire(state, deadline, room, id, budget),
         Due::Stream(room, path) => stream::delete::expire(state, deadline, room, &path, budget),
         Due::Pieces(room, content, from) => {

@@ -210,6 +210,8 @@ pub struct ItemOptions {
     pub message_id: Option<Bytes>,
     /// Gives the item a job's record, which outlasts it by this time.
     pub keep_result_ms: Option<u64>,
+    /// Files that are deleted if the item is discarded. Since feature level 5.
+    pub files: Vec<conclave_types::FilePath>,
 }
 
 /// Earliest time of an item's first delivery.

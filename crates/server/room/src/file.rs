@@ -8,6 +8,7 @@
 //!    '------------- delete, deadline -----------------^
 //! ```
 
+pub(crate) mod attached;
 pub(crate) mod changes;
 pub(crate) mod header;
 pub(crate) mod part;

@@ -98,7 +98,7 @@ impl Intake<'_> {
         let Intake { room, room_uid, queue, cause, item, .. } = self;
         writes.push(Write::SendItems(SendItemsRequest {
             parent: format!("queues/{queue}"),
-            items: vec![item.clone()],
+            items: vec![NewItem { files: self.files.iter().map(|file| file.path.clone()).collect(), ..item.clone() }],
             ..Default::default()
         }));
         let deleted = || refusal(ApiError::new(ErrorReason::RoomNotFound, "the room was deleted"));

@@ -155,7 +155,7 @@ fn random_state_entry_operation(random: &mut Random, room: RoomUid) -> Operation
     let ttl_ms = random.true_once_in_n_times(2).then_some(30_000);
     let headers = [("key".to_owned(), "value".to_owned())].into();
     match random.below(3) {
-        0 => PutEntry { write, value: Bytes::from_static(b"lobby"), headers, ttl_ms }.into(),
+        0 => PutEntry { write, value: Bytes::from_static(b"lobby"), headers, ttl_ms, keeps_expiry: false }.into(),
         1 => AddToEntry { write, delta: random.number().cast_signed(), ttl_ms }.into(),
         _ => DeleteEntry { write }.into(),
     }

@@ -7,7 +7,7 @@ use conclave_proto::v1;
 use conclave_room::operation::{ConfigureQueue, DeleteQueue};
 use conclave_room::{Configure, Outcome, Receiver};
 use conclave_room_wire::results;
-use conclave_types::QueueName;
+use conclave_types::{FeatureLevel, QueueName};
 
 use super::context::{Context, Frame};
 use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, check_level, read, write};
@@ -72,10 +72,16 @@ impl Handler for v1::DeleteQueueRequest {
     }
 }
 
+const ITEM_FILES_LEVEL: FeatureLevel = FeatureLevel(5);
+
 impl Handler for v1::SendItemsRequest {
     type Target = QueueName;
 
-    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+    async fn admit(mut self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        // Mail and webhooks must still arrive during an upgrade. Their files then outlast the item.
+        if ctx.shard.feature_level() < ITEM_FILES_LEVEL {
+            self.items.iter_mut().for_each(|item| item.files.clear());
+        }
         if self.items.iter().any(|item| item.keep_result.is_some()) {
             check_level(ctx, &v1::GetJobRequest::METHOD)?;
         }

@@ -1,10 +1,11 @@
 //! Handlers of `StateService`.
 
+use conclave_proto::methods::Call;
 use conclave_proto::v1;
 use conclave_room::operation::{AddToEntry, DeleteEntries, DeleteEntry, PutEntry};
 use conclave_room::{Entry, EntryWrite, Outcome};
 use conclave_room_wire::entries;
-use conclave_types::EntryKey;
+use conclave_types::{EntryKey, FeatureLevel};
 
 use super::context::Context;
 use super::handler::{Admission, Handler, Opening, StreamHandler, read, write};
@@ -35,15 +36,25 @@ fn previous_entry_to_proto(key: &EntryKey, previous: Option<Box<Entry>>) -> Opti
     previous.map(|previous| entries::entry(key, *previous))
 }
 
+const KEEP_EXPIRY_LEVEL: FeatureLevel = FeatureLevel(5);
+
 impl Handler for v1::PutEntryRequest {
     type Target = EntryKey;
 
     async fn admit(self, ctx: &Context, key: EntryKey) -> Admission<Self> {
-        let v1::PutEntryRequest { value, headers, ttl, condition, return_previous, .. } = self;
+        let v1::PutEntryRequest { value, headers, ttl, condition, return_previous, keep_expiry, .. } = self;
+        if keep_expiry && ctx.shard.feature_level() < KEEP_EXPIRY_LEVEL {
+            return Err(Fault::not_yet_available(&Self::METHOD, &[]));
+        }
         requests::check_entry_value_and_headers(&value, &headers)?;
         let ttl_ms = requests::ttl_ms(ttl)?;
-        let operation =
-            PutEntry { write: build_entry_write(ctx, &key, condition, return_previous).await?, value, headers, ttl_ms };
+        let operation = PutEntry {
+            write: build_entry_write(ctx, &key, condition, return_previous).await?,
+            value,
+            headers,
+            ttl_ms,
+            keeps_expiry: keep_expiry,
+        };
         write(operation, move |_, outcome| match outcome {
             Outcome::EntryPut { revision, previous } => {
                 Ok(v1::PutEntryResponse { revision: revision.0, previous: previous_entry_to_proto(&key, previous) })

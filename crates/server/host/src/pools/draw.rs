@@ -172,7 +172,7 @@ impl Draw {
             response.deliveries.push(PoolDelivery {
                 room: room.name.to_string(),
                 room_uid: room.uid.to_string(),
-                room_id: if self.claims.may_read_rooms() { room.id.clone() } else { String::new() },
+                room_id: room.id.clone(),
                 delivery: Some(delivery),
             });
         }

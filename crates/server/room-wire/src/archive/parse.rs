@@ -147,7 +147,8 @@ fn queue_settings(settings: &v1::QueueSettings) -> Parsed<QueueSettings> {
 }
 
 fn item(item: v1::QueueItem) -> Parsed<ItemView> {
-    let content = item.content.unwrap_or_default();
+    // Only a commit binds files to an item, and a replica below feature level 5 would drop the field.
+    let content = v1::NewItem { files: Vec::new(), ..item.content.unwrap_or_default() };
     Ok(ItemView {
         number: item.item,
         place: ItemStatus::Ready,

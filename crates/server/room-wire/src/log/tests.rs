@@ -329,6 +329,7 @@ fn encoding_of_state_operations_is_stable() {
             value: Bytes::from_static(b"hi"),
             headers: [("a".to_owned(), "b".to_owned())].into(),
             ttl_ms: Some(300),
+            keeps_expiry: false,
         }),
         Operation::AddToEntry(AddToEntry { write: write(Some(EntryCondition::Absent)), delta: -2, ttl_ms: Some(5) }),
         Operation::DeleteEntry(DeleteEntry { write: write(Some(unchanged)) }),

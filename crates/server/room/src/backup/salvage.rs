@@ -33,7 +33,7 @@ pub fn forget_rooms(reads: &dyn TableReads, shard: ShardId, lost: &BTreeSet<Room
         let room = match keys.parse_timer_key(&key)?.1 {
             Due::Queue(_, room, _) | Due::Session(room, _) | Due::Content(room, _) | Due::Dropped(room, _) => room,
             Due::Purge(room) | Due::Trim(room) | Due::Entries(room) => room,
-            Due::Job(room, _) | Due::Stream(room, _) | Due::Pieces(room, ..) => room,
+            Due::Job(room, _) | Due::Stream(room, _) | Due::Pieces(room, ..) | Due::Abandoned(room, ..) => room,
             Due::Request(_) | Due::Former(_) => continue,
         };
         if lost.contains(&room) {

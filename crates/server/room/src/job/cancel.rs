@@ -58,7 +58,7 @@ fn take_back(state: &mut State<'_>, room: RoomUid, id: &JobId) -> Result<Option<
     }
     if let Some(held) = held(state, &queue, id.item)? {
         let history = queue.end_lease(state, id.item, held)?.history;
-        queue.header.totals.failed += 1;
+        queue.count_withdrawal(state);
         queue.mark_item_ready(state, id.item, queue.item(state, id.item)?.priority, &history)?;
     }
     queue.move_undelivered_item_to_own_record(state, id.item)?;

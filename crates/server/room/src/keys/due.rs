@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use conclave_types::{
-    ContentId, DocumentNumber, JobId, Revision, RoomNumber, RoomUid, SessionId, Slot, StreamPath, Timestamp,
+    ContentId, DocumentNumber, FilePath, JobId, Revision, RoomNumber, RoomUid, SessionId, Slot, StreamPath, Timestamp,
 };
 
 use super::{CLASS_DUE, Keys, QueueNumber, name, take};
@@ -39,6 +39,8 @@ pub(crate) enum Due {
     Stream(RoomUid, StreamPath),
     /// The pieces of a stream's former content have to be removed, from an offset on.
     Pieces(RoomUid, Revision, u64),
+    /// This version of a file has to be deleted, because its item was discarded. Since feature level 5.
+    Abandoned(RoomUid, ContentId, FilePath),
 }
 
 /// The kinds of timer that a queue has.
@@ -91,6 +93,7 @@ const DUE_CONTENT: u8 = 13;
 const DUE_JOB: u8 = 14;
 const DUE_STREAM: u8 = 15;
 const DUE_PIECES: u8 = 16;
+const DUE_ABANDONED: u8 = 17;
 
 impl Due {
     /// Returns the room under which the index lists this timer.
@@ -110,6 +113,7 @@ impl Due {
             Due::Job(room, _) => (DUE_JOB, *room),
             Due::Stream(room, _) => (DUE_STREAM, *room),
             Due::Pieces(room, ..) => (DUE_PIECES, *room),
+            Due::Abandoned(room, ..) => (DUE_ABANDONED, *room),
             Due::Request(_) => (DUE_REQUEST, NO_ROOM),
             Due::Former(_) => (DUE_FORMER, NO_ROOM),
         }
@@ -129,6 +133,7 @@ impl Keys {
             Due::Job(_, job) => key.extend_from_slice(job.to_string().as_bytes()),
             Due::Stream(_, path) => key.extend_from_slice(path.as_bytes()),
             Due::Pieces(_, content, from) => key.extend([content.0, *from].into_iter().flat_map(u64::to_be_bytes)),
+            Due::Abandoned(_, id, path) => key.extend(id.0.to_be_bytes().iter().chain(path.as_bytes())),
             Due::Purge(_) | Due::Trim(_) | Due::Entries(_) => {}
             Due::Request(rest) | Due::Former(rest) => key.extend_from_slice(rest),
         }
@@ -181,6 +186,10 @@ impl Keys {
             DUE_PIECES => {
                 let mut number = || take(&mut rest).map(u64::from_be_bytes).ok_or_else(broken);
                 Due::Pieces(room, Revision(number()?), number()?)
+            }
+            DUE_ABANDONED => {
+                let id = ContentId(u64::from_be_bytes(take(&mut rest).ok_or_else(broken)?));
+                Due::Abandoned(room, id, name(std::mem::take(&mut rest).to_vec()).ok_or_else(broken)?)
             }
             DUE_REQUEST => Due::Request(std::mem::take(&mut rest).to_vec()),
             DUE_FORMER => Due::Former(std::mem::take(&mut rest).to_vec()),

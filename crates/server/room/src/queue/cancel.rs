@@ -46,7 +46,7 @@ impl Apply for CancelItems {
                     if item.is_tracked {
                         job::conclude(state, room, &queue.job_id(*number), Conclusion::Cancelled, None)?;
                     }
-                    queue.remove(state, *number, &item)?;
+                    queue.abandon(state, *number, &item)?;
                     cancelled += 1;
                     by_time.entry(item.send_time).or_default().insert(*number);
                     CancelResult::Cancelled

@@ -277,7 +277,7 @@ impl Queue {
                 // delivery fails, the queue checks the item's expiry time again.
                 Left::InFlight => state.overlay.delete(key.into()),
                 Left::Waiting(_) => {
-                    self.remove(state, number, &item)?;
+                    self.abandon(state, number, &item)?;
                     expired += 1;
                 }
             }

@@ -49,7 +49,18 @@ pub(crate) fn item(state: &mut State<'_>, room: RoomUid, name: &QueueName, view:
     require(Job::find(state, room, &queue.job_id(number))?.is_none())?;
     require(usize::from(priority) < queue.header.levels.len() && attempts < u32::MAX / 2)?;
     require(dead.as_ref().is_none_or(|dead| group.is_none() && dead.failures.len() <= MAX_FAILURES))?;
-    let item = Item { sender, send_time, revision, priority, expires, group, dead, is_tracked: false, item };
+    let item = Item {
+        sender,
+        send_time,
+        revision,
+        priority,
+        expires,
+        group,
+        dead,
+        is_tracked: false,
+        files: Vec::new(),
+        item,
+    };
     if item.is_over(state.clock()) {
         return Ok(());
     }

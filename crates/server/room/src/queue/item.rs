@@ -2,10 +2,11 @@
 //! [`delivery_history`](super::delivery_history).
 
 use bytes::Bytes;
-use conclave_types::{ParticipantName, Revision, Sequence, SessionId, Timestamp};
+use conclave_types::{ContentId, ParticipantName, Revision, Sequence, SessionId, Timestamp};
 
 use super::delivery_history::{DeadLetter, DeliveryHistory};
 use crate::codec::{Reader, Record, Writer, encoded_varint_len};
+use crate::file::attached::Attached;
 use crate::{Receiver, TableError};
 
 /// Stored content and options of an item. The record is written once. An item that shares a record with others (a
@@ -24,6 +25,7 @@ pub(crate) struct Item {
     pub dead: Option<DeadLetter>,
     /// True if the item has a [job's record](crate::job).
     pub is_tracked: bool,
+    pub files: Vec<Attached>,
     pub item: Bytes,
 }
 
@@ -44,6 +46,8 @@ const HAS_EXPIRY: u8 = 1;
 const HAS_GROUP: u8 = 2;
 const HAS_DEAD_LETTER: u8 = 4;
 const IS_TRACKED: u8 = 8;
+/// Since feature level 5.
+const HAS_FILES: u8 = 16;
 
 impl Record for Item {
     const NAME: &'static str = "item";
@@ -60,17 +64,25 @@ impl Record for Item {
         writer.u8(flag(self.expires.is_some(), HAS_EXPIRY)
             | flag(self.group.is_some(), HAS_GROUP)
             | flag(self.dead.is_some(), HAS_DEAD_LETTER)
-            | flag(self.is_tracked, IS_TRACKED));
+            | flag(self.is_tracked, IS_TRACKED)
+            | flag(!self.files.is_empty(), HAS_FILES));
         self.expires.iter().for_each(|expires| writer.time(*expires));
         self.group.iter().for_each(|group| writer.bytes(group));
         self.dead.iter().for_each(|dead| dead.write(writer));
+        if !self.files.is_empty() {
+            writer.varint(self.files.len() as u64);
+        }
+        for Attached { path, id } in &self.files {
+            writer.bytes(path.as_bytes());
+            writer.varint(id.0);
+        }
         writer.rest(&self.item);
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (sender, send_time, revision) = (reader.participant()?, reader.time()?, reader.revision()?);
         let (priority, flags) = (reader.u8()?, reader.u8()?);
-        if flags >= IS_TRACKED << 1 {
+        if flags >= HAS_FILES << 1 {
             return Err(reader.damaged("unknown flag"));
         }
         let has = |flag: u8| flags & flag != 0;
@@ -83,6 +95,9 @@ impl Record for Item {
             group: has(HAS_GROUP).then(|| reader.bytes()).transpose()?,
             dead: has(HAS_DEAD_LETTER).then(|| DeadLetter::read(reader)).transpose()?,
             is_tracked: has(IS_TRACKED),
+            files: (0..if has(HAS_FILES) { reader.varint()? } else { 0 })
+                .map(|_| Ok(Attached { path: reader.file_path()?, id: ContentId(reader.varint()?) }))
+                .collect::<Result<_, TableError>>()?,
             item: reader.rest(),
         })
     }
@@ -307,6 +322,7 @@ mod tests {
             group: None,
             dead: None,
             is_tracked: false,
+            files: Vec::new(),
             item: Bytes::from_static(b"body"),
         };
         assert_eq!(&item.encode()[..], b"\x03\x03ann\x01\x02\x00\x00body");

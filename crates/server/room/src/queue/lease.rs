@@ -286,7 +286,7 @@ fn choose(
             };
             if let Some(over) = item.as_ref().filter(|item| item.is_over(state.clock())) {
                 queue.remove_from_ready_index(state, &ready_item)?;
-                queue.remove(state, ready_item.number, over)?;
+                queue.abandon(state, ready_item.number, over)?;
                 queue.header.totals.expired += 1;
                 state.endings.expiries += 1;
                 expired += 1;

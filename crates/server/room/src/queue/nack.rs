@@ -103,7 +103,7 @@ impl Queue {
             if item.is_over(clock) {
                 self.header.totals.expired += 1;
                 state.endings.expiries += 1;
-                return self.remove(state, number, &item);
+                return self.abandon(state, number, &item);
             }
             if may_dead_letter && let Some(dead_letters) = self.find_or_create_dead_letter_queue(state, &item)? {
                 let reason = match kind {
@@ -138,19 +138,24 @@ impl Queue {
     ) -> Result<(), TableError> {
         let InFlightRecord { has_options, mut history, .. } = in_flight;
         history.released = history.released.saturating_add(1);
-        self.header.totals.failed += 1;
+        self.count_withdrawal(state);
         let mut priority = 0;
         if has_options {
             let item = self.item(state, number)?;
             if item.is_over(state.clock()) {
                 self.header.totals.expired += 1;
                 state.endings.expiries += 1;
-                return self.remove(state, number, &item);
+                return self.abandon(state, number, &item);
             }
             self.announce_job(state, number, &item);
             priority = item.priority;
         }
         self.requeue(state, number, priority, wait_ms, &history)
+    }
+
+    /// Counts a delivery that ends without a failure. Below feature level 5, all replicas count it as one.
+    pub fn count_withdrawal(&mut self, state: &State<'_>) {
+        self.header.totals.failed += u64::from(state.level < conclave_types::FeatureLevel(5));
     }
 
     fn requeue(

@@ -295,6 +295,7 @@ impl Bodies {
             group: None,
             dead: None,
             is_tracked: false,
+            files: Vec::new(),
             item: item.clone(),
         })
     }

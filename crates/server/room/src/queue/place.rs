@@ -144,6 +144,12 @@ impl Queue {
         Ok(Left::Waiting(DeliveryHistory::default()))
     }
 
+    /// Like [`Self::remove`], for an item that nobody will process. Its files go with it.
+    pub fn abandon(&mut self, state: &mut State<'_>, number: u64, item: &Item) -> Result<(), TableError> {
+        crate::file::attached::abandon(state, self.room, &item.files);
+        self.remove(state, number, item)
+    }
+
     /// Deletes an item's record. The caller must first remove the item from its state (ready, delayed, leased or
     /// waiting in a group). If the item was first in its group, the next item of the group becomes ready.
     pub fn remove(&mut self, state: &mut State<'_>, number: u64, item: &Item) -> Result<(), TableError> {
@@ -262,7 +268,7 @@ impl Queue {
                     let item = self.item(state, ready_item.number)?;
                     budget.charge_item_to_budget(item.item.len());
                     self.remove_from_ready_index(state, ready_item)?;
-                    self.remove(state, ready_item.number, &item)?;
+                    self.abandon(state, ready_item.number, &item)?;
                 }
             }
             discarded += 1;

@@ -39,7 +39,7 @@ impl Apply for PurgeItems {
             let item = queue.item(state, number)?;
             budget.charge_item_to_budget(item.item.len());
             if let Left::Waiting(_) = queue.leave(state, number, &item)? {
-                queue.remove(state, number, &item)?;
+                queue.abandon(state, number, &item)?;
                 purged += 1;
                 by_time.entry(item.send_time).or_default().insert(number);
             }

@@ -8,6 +8,7 @@ use conclave_types::{ParticipantName, QueueName, Revision, RoomUid, Timestamp};
 use super::{Item, Overflow, Queue, QueueState};
 use crate::advance::Budget;
 use crate::command::{EarliestDelivery, ItemOptions};
+use crate::file::attached::attach;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Job, Outcome, Refusal, TableError};
@@ -191,7 +192,7 @@ impl Queue {
         }
         let asks_nothing =
             options.priority == 0 && options.group.is_none() && options.not_before == EarliestDelivery::Now;
-        if asks_nothing && lives_ms.is_none() && options.keep_result_ms.is_none() {
+        if asks_nothing && lives_ms.is_none() && options.keep_result_ms.is_none() && options.files.is_empty() {
             self.pack(state, sender, revision, &item);
             return Ok(());
         }
@@ -212,6 +213,7 @@ impl Queue {
             group: options.group,
             dead: None,
             is_tracked: options.keep_result_ms.is_some(),
+            files: attach(state, self.room, sender, options.files)?,
             item,
         };
         self.place(state, number, record, not_before)

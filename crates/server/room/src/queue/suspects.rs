@@ -82,7 +82,7 @@ impl Queue {
             if !item.is_over(state.clock()) {
                 return Ok(Some((ReadyItem { priority, number, history, pack: None }, item)));
             }
-            self.remove(state, number, &item)?;
+            self.abandon(state, number, &item)?;
             self.header.totals.expired += 1;
             state.endings.expiries += 1;
         }
@@ -105,7 +105,7 @@ impl Queue {
         let item = self.item(state, number)?;
         budget.charge_item_to_budget(item.item.len());
         self.leave(state, number, &item)?;
-        self.remove(state, number, &item)?;
+        self.abandon(state, number, &item)?;
         Ok(true)
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of files, and their helpers. Uploads have parts of four bytes here.
 
+mod attached;
 mod cleanup;
 mod encoding;
 mod listing;

@@ -90,6 +90,7 @@ fn options(scenario: Scenario) -> impl Strategy<Value = ItemOptions> {
     (priority, not_before, ttl_ms, group, message_id).prop_map(|(priority, not_before, ttl_ms, group, message_id)| {
         ItemOptions {
             keep_result_ms: None,
+            files: Vec::new(),
             priority,
             // Never delay an item that belongs to a group. The delay would block all later items of the group.
             not_before: if group.is_some() { EarliestDelivery::Now } else { not_before },

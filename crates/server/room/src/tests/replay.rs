@@ -85,7 +85,7 @@ pub(super) fn queue_operation_strategy() -> impl Strategy<Value = Operation> {
             ttl_ms,
             group: [Some("g".into()), None, None][usize::from(group)].clone(),
             message_id: [Some("m".into()), None, None][usize::from(message)].clone(),
-            keep_result_ms: None,
+            ..ItemOptions::default()
         },
     );
     let patch = (0..3u32, 0..4u64, 1..9u64, any::<bool>(), any::<bool>()).prop_map(

@@ -26,6 +26,7 @@ impl Decoder<'_> {
                 (6, value) => options.group = Some(self.shared(value)?),
                 (7, value) => options.message_id = Some(self.shared(value)?),
                 (8, value) => options.keep_result_ms = Some(value.uint()?),
+                (9, value) => options.files.push(value.text()?.parse()?),
                 (number, _) => return Err(unknown("ItemOptions", number)),
             }
         }

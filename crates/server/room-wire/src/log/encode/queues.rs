@@ -18,6 +18,7 @@ pub(super) fn item_options(out: &mut Vec<u8>, index: u32, options: &ItemOptions)
         options.group.iter().for_each(|group| element(out, 6, group));
         options.message_id.iter().for_each(|message| element(out, 7, message));
         encode_optional_uint(out, 8, options.keep_result_ms);
+        options.files.iter().for_each(|path| element(out, 9, path.as_bytes()));
     });
 }
 

@@ -56,11 +56,12 @@ impl Rare for PutEntry {
             value: self.value.clone(),
             headers: self.headers.clone(),
             ttl_ms: self.ttl_ms,
+            keeps_expiry: self.keeps_expiry,
         }
     }
 
-    fn from_message(Self::Message { write, value, headers, ttl_ms }: Self::Message) -> Decoded<Self> {
-        Ok(PutEntry { write: entry_write_from_protobuf(write)?, value, headers, ttl_ms })
+    fn from_message(Self::Message { write, value, headers, ttl_ms, keeps_expiry }: Self::Message) -> Decoded<Self> {
+        Ok(PutEntry { write: entry_write_from_protobuf(write)?, value, headers, ttl_ms, keeps_expiry })
     }
 }
 

@@ -174,6 +174,7 @@ fn item_options() -> impl Strategy<Value = ItemOptions> {
     let text = || option::of(vec(any::<u8>(), 0..40).prop_map(Bytes::from));
     (0..=9u8, not_before, any::<[Option<u64>; 2]>(), text(), text()).prop_map(
         |(priority, not_before, [ttl_ms, keep_result_ms], group, message_id)| ItemOptions {
+            files: (0..priority % 3).map(|number| format!("files/{number}").parse().unwrap()).collect(),
             keep_result_ms,
             priority,
             not_before,
@@ -340,8 +341,10 @@ fn entry_write() -> impl Strategy<Value = EntryWrite> {
 
 fn any_key_value_operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
-        (entry_write(), payload(), labels(), any::<Option<u64>>())
-            .prop_map(|(write, value, headers, ttl_ms)| PutEntry { write, value, headers, ttl_ms }.into()),
+        (entry_write(), payload(), labels(), any::<(Option<u64>, bool)>()).prop_map(
+            |(write, value, headers, (ttl_ms, keeps_expiry))| PutEntry { write, value, headers, ttl_ms, keeps_expiry }
+                .into()
+        ),
         (entry_write(), any::<(i64, Option<u64>)>()).prop_map(|(write, (delta, ttl_ms))| AddToEntry {
             write,
             delta,

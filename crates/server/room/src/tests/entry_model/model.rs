@@ -55,7 +55,7 @@ impl Model {
         self.changes[..self.trimmed].last().map(|change| change.revision).unwrap_or_default()
     }
 
-    fn put(&mut self, PutEntry { write, value, headers, ttl_ms }: PutEntry) -> Result<Outcome, Refusal> {
+    fn put(&mut self, PutEntry { write, value, headers, ttl_ms, .. }: PutEntry) -> Result<Outcome, Refusal> {
         let previous = self.begin_write(&write)?;
         self.store(&write, value, headers, ttl_ms.map(|ttl_ms| self.now.plus_ms(ttl_ms)))?;
         Ok(Outcome::EntryPut { revision: self.revision, previous: previous_if_asked(&write, previous) })

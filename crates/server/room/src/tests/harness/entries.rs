@@ -84,7 +84,7 @@ fn write_by_ann(key: &str) -> EntryWrite {
 
 pub fn put_entry(key: &str, value: impl AsRef<[u8]>) -> Operation {
     let value = Bytes::copy_from_slice(value.as_ref());
-    PutEntry { write: write_by_ann(key), value, headers: Default::default(), ttl_ms: None }.into()
+    PutEntry { write: write_by_ann(key), value, headers: Default::default(), ttl_ms: None, keeps_expiry: false }.into()
 }
 
 pub fn add_to_entry(key: &str, delta: i64) -> Operation {

@@ -324,7 +324,6 @@ impl Model {
     /// attempts.
     fn requeue_without_counting_attempt(&mut self, name: &str, number: u64, wait: u64) {
         let (now, queue) = (self.now, self.queues.get_mut(name).unwrap());
-        queue.totals.failed += 1;
         let item = queue.items.get_mut(&number).unwrap();
         item.released += 1;
         if item.is_over(now) {

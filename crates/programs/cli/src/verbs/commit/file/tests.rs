@@ -157,6 +157,7 @@ fn snake_case_names_and_quoted_numbers_are_accepted() {
         deliver_time: Some(Timestamp { seconds: 1_896_080_400, nanos: 0 }),
         time_to_live: seconds(7_200),
         group: "g".into(),
+        files: Vec::new(),
         message_id: "m".into(),
         keep_result: seconds(60),
     };
