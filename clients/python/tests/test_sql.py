@@ -140,3 +140,8 @@ def test_memory_recalls_with_filters_and_forgets_a_source(blocking_room):
     assert (memory.forget("x"), len(list(memory.records()))) == (1, 1)
     memory.delete()
     assert list(blocking_room.memories()) == []
+
+
+def test_columns_of_the_same_name_both_arrive(blocking_room):
+    rows = blocking_room.database("d", create=True).query("SELECT 41 AS id, 77 AS id")
+    assert list(rows) == [{"id": 41, "id:2": 77}]

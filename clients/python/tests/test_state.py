@@ -1,6 +1,7 @@
 import asyncio
 
 import pytest
+from pydantic import BaseModel
 from relay import first, relayed
 
 from conclave import ConditionFailed, LockLost, errors, v1
@@ -117,3 +118,23 @@ async def test_watch_is_in_key_order_and_updates_in_the_order_of_their_calls(roo
     await asyncio.gather(*(room.state.update("a", lambda old, n=n: [*old, n], default=[]) for n in range(8)))
     assert list(await anext(watch)) == ["a", "b"]
     assert await room.state.get("a") == list(range(8))
+
+
+class Line(BaseModel):
+    count: int
+
+
+class Cart(BaseModel):
+    lines: list[Line]
+
+
+async def test_update_keeps_the_expiry_and_the_fields_that_its_type_lacks(room):
+    await room.state.put("cart", {"lines": [{"count": 1, "gift": True}, {"count": 2}], "coupon": "A"}, ttl=600)
+    expires = (await room.state.entry("cart")).expire_time
+    await room.state.update("cart", lambda cart: Cart(lines=[Line(count=3), cart.lines[1]]), Cart)
+    await room.state.update("cart", lambda cart: Cart(lines=cart.lines[::-1]), Cart)
+    entry = await room.state.entry("cart")
+    assert entry.value == {"lines": [{"count": 2}, {"count": 3, "gift": True}], "coupon": "A"}
+    assert entry.expire_time == expires
+    with pytest.raises(errors.WrongType, match="their type lacks"):
+        await room.state.update("cart", lambda _: Cart(lines=[Line(count=7), Line(count=8)]), Cart)

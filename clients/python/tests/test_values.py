@@ -83,3 +83,19 @@ def test_each_id_has_a_name_of_its_own_that_never_changes():
     assert room_name("chat-V1StGXR8_Z5") == "chat-0z06fe4d02eecfc8dd542374a3499c03a21"
     ids = ["a", "A", "a\n", "a-", "-a", "a/", "/a", "a" * 64, "a" * 64 + "/b", "部屋"]
     assert len({room_name(room_name(id)) for id in ids} & set(map(room_name, ids))) == len(ids)
+
+
+def test_nested_subclass_keeps_its_fields_or_is_refused():
+    class Gift(Order):
+        card: str = "Dear Ada"
+
+    class Plain(BaseModel):
+        orders: list[Order]
+
+    class Open(BaseModel):
+        orders: list[Gift | Order]
+
+    with pytest.raises(errors.WrongType, match="nested Gift"):
+        encode([Plain(orders=[Gift()])])
+    assert b"Dear Ada" in encode(Open(orders=[Gift()]))[0]
+    assert b"Dear Ada" in encode({"order": Gift()})[0]

@@ -99,8 +99,9 @@ export class Database {
     }
 
     async *#rows<T>({ columns, rows, spool }: api.SqlResult, options?: Abortable): AsyncGenerator<T, void> {
+        const names = distinctNames(columns);
         const decode = ({ values }: api.SqlRow) =>
-            Object.fromEntries(columns.map(({ name }, index) => [name, decodeSqlValue(present(values[index]))])) as T;
+            Object.fromEntries(names.map((name, index) => [name, decodeSqlValue(present(values[index]))])) as T;
         try {
             let page = { rows, more: spool !== "" };
             for (let index = 0; ; index++) {
@@ -120,4 +121,15 @@ function encodeStatement({ sql, parameters = [], expectedChanges }: Statement) {
     if (Array.isArray(parameters)) return { ...fields, parameters: parameters.map(encodeSqlValue) };
     const named = Object.entries(parameters).map(([name, value]) => [name, encodeSqlValue(value)] as const);
     return { ...fields, namedParameters: Object.fromEntries(named) };
+}
+
+/** Appends its position to a repeated name, as the command line does. */
+function distinctNames(columns: { name: string }[]): string[] {
+    const names = new Set<string>();
+    for (const [index, column] of columns.entries()) {
+        let { name } = column;
+        while (names.has(name)) name = `${name}:${index + 1}`;
+        names.add(name);
+    }
+    return [...names];
 }

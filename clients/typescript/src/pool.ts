@@ -112,7 +112,7 @@ export class Pool<T> {
     #open(delivery: PoolDelivery): Room {
         if (!delivery.roomId && isAlias(delivery.room) && !this.#hasWarned) {
             this.#hasWarned = true;
-            console.warn(`job.room.id is the derived name ${delivery.room}: the worker needs rooms.read to get the id`);
+            console.warn(`job.room.id is the derived name ${delivery.room}: the room was not created with its id`);
         }
         return this.#ctx.room(idOf(delivery), delivery.roomUid);
     }

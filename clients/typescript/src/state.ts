@@ -14,6 +14,7 @@ import {
     deleteRequest,
     entryOf,
     putRequest,
+    updateRequest,
     valueOf,
 } from "./state/entries.js";
 import { watchEntries } from "./state/watch.js";
@@ -88,7 +89,10 @@ export class State {
         }
     }
 
-    /** Replaces a value with the result of `change`, and returns that. After a conflict, `change` runs again. */
+    /**
+     * Replaces a value with the result of `change`, and returns that. After a conflict, `change` runs again.
+     * Without `ttlMs` and `headers`, the entry keeps its own.
+     */
     async update<T>(
         key: string,
         change: (value: T | undefined) => T | Promise<T>,
@@ -121,7 +125,8 @@ export class State {
                 .catch(ignoring(EntryNotFound));
             const value = await change(found?.entry && valueOf<T>(found.entry));
             try {
-                await this.put(key, value, { ...options, ifRevision: found?.entry?.revision ?? 0n });
+                const request = updateRequest(this.#name(key), value, found?.entry, options);
+                await this.#write({ case: "putEntry", value: request }, options.fence);
                 return value;
             } catch (error) {
                 if (!(error instanceof ConditionFailed) || performance.now() > deadline) throw error;

@@ -24,6 +24,7 @@ class Shape:
         kinds = {node["type"] for node in nodes}
         self.has_json_fields = "json" in kinds
         self.has_early_validators = bool(kinds & {"function-before", "function-wrap"})
+        self.classes = {node["cls"] for node in nodes if "cls" in node}
         self._root = schema
         self._definitions = {node["ref"]: node for node in nodes if "ref" in node}
         self._differs = self.has_json_fields or any(

@@ -3,6 +3,7 @@
 import functools
 import json
 import math
+import sys
 from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass, fields, is_dataclass
@@ -46,10 +47,48 @@ def encode(value: object) -> tuple[bytes, str]:
         raise WrongType(f"the value is neither JSON nor bytes: {error}") from None
     if b"null" in data or MASK in data:
         _refuse_losses(value, is_masked=MASK in data)
+    if "pydantic.main" in sys.modules and data.count(b"{") > 1:
+        _refuse_cut_subclasses(value, data)
     kind: Any = type(value)
     if hasattr(kind, "__pydantic_validator__") and _shape(kind).has_json_fields and not _reads_as(data, value):
         data = pydantic_core.to_json(value, round_trip=True)
     return data, JSON
+
+
+def lacks_keys(part: Any, whole: Any) -> bool:
+    """True if an object in `whole` has a key that its counterpart in `part` lacks."""
+    if isinstance(part, dict) and isinstance(whole, dict):
+        return any(key not in part or lacks_keys(part[key], value) for key, value in whole.items())
+    if isinstance(part, list) and isinstance(whole, list) and len(part) == len(whole):
+        return any(map(lacks_keys, part, whole))
+    return False
+
+
+def _refuse_cut_subclasses(value: object, data: bytes) -> None:
+    """Pydantic writes only the fields of the class that a model declares for a member."""
+    try:
+        whole = pydantic_core.to_json(value, inf_nan_mode="null", serialize_as_any=True)
+    except ValueError:
+        return
+    if whole != data and lacks_keys(_parse(data), _parse(whole)) and (name := _nested_subclass(value)):
+        raise WrongType(f"a nested {name} would lose its own fields; declare it in a union, or with SerializeAsAny")
+
+
+def _nested_subclass(value: object) -> str | None:
+    """Names a model inside another that has more fields than its base, and is not declared by that model."""
+    rest: list[tuple[Any, Any]] = [(value, None)]
+    while rest:
+        part, declared = rest.pop()
+        if isinstance(part, (dict, list, tuple, set, frozenset, deque)):
+            rest += ((element, declared) for element in (part.values() if isinstance(part, dict) else part))
+        elif is_dataclass(part) or hasattr(part, "model_dump"):
+            kind: Any = type(part)
+            if declared is not None and kind not in declared and any(base in declared for base in kind.__mro__):
+                return str(kind.__name__)
+            declared = _shape(kind).classes if hasattr(kind, "__pydantic_validator__") else declared
+            names = [field.name for field in fields(part)] if is_dataclass(part) else kind.model_fields
+            rest += ((getattr(part, name, None), declared) for name in names)
+    return None
 
 
 def _reads_as(data: bytes, value: object) -> bool:

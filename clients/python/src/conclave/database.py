@@ -91,7 +91,7 @@ class Database:
                 await self._room.raw.create_database(v1.CreateDatabaseRequest(name=self._path))
 
     async def _rows(self, result: v1.SqlResult) -> AsyncGenerator[Row, None]:
-        names = [column.name for column in result.columns]
+        names = _distinct([column.name for column in result.columns])
         request = v1.ReadSqlRowsRequest(name=self._path, spool=result.spool)
         page = v1.ReadSqlRowsResponse(rows=result.rows, more=bool(result.spool))
         try:
@@ -104,6 +104,17 @@ class Database:
                 request.index += 1
         finally:
             await _spools.discard(self._room, result.spool)
+
+
+def _distinct(names: list[str]) -> list[str]:
+    """Appends its position to a repeated name, as the command line does."""
+    distinct: dict[str, None] = {}
+    for position, name in enumerate(names, start=1):
+        key = name
+        while key in distinct:
+            key = f"{key}:{position}"
+        distinct[key] = None
+    return list(distinct)
 
 
 def _encode_statement(statement: Statement) -> v1.SqlStatement:

@@ -71,7 +71,7 @@ class Pool(Generic[T]):
     def _open_room(self, name: str, id: str) -> Room:
         if not id and is_alias(name) and not self._has_warned:
             self._has_warned = True
-            log.warning("job.room.id is the derived name %s: the worker needs `rooms.read` to get the id", name)
+            log.warning("job.room.id is the derived name %s: the room was not created with its id", name)
         # Whoever may change a room can annotate it with the id of another.
         with suppress(errors.FieldInvalid):
             name = id if room_name(id) == name else name

@@ -15,6 +15,7 @@ from weakref import WeakValueDictionary
 
 from conclave import errors, v1
 from conclave._pages import MAX_PAGE_SIZE, pages
+from conclave._unknown_fields import with_unknown_fields
 from conclave._values import T, decode
 from conclave._writes import CONTENT_TYPE
 from conclave.transaction import Fence, Transaction
@@ -102,7 +103,10 @@ class State:
         ttl: float | None = None,
         fence: Fence | None = None,
     ) -> T:
-        """Writes and returns `change(value)`, and starts again after a conflict. An absent value is `default`."""
+        """Writes and returns `change(value)`, and starts again after a conflict. An absent value is `default`.
+
+        The entry keeps its headers, the fields that `type` lacks, and without `ttl` its expiry.
+        """
         # The lock is fair, so the updates of one key keep the order of their calls.
         async with self._turns.setdefault((asyncio.get_running_loop(), key), asyncio.Lock()):
             deadline = time.monotonic() + self._room._connection.retry_for
@@ -110,8 +114,12 @@ class State:
                 entry = await self._read(v1.GetEntryRequest(name=self._name(key), for_update=True))
                 changed = change(_value(entry, type) if entry else copy.deepcopy(default))
                 value: T = await changed if inspect.isawaitable(changed) else changed
+                tx = Transaction()
+                tx.state.put(key, value, ttl=ttl, if_revision=entry.revision if entry else 0)
+                if entry:
+                    _keep_the_rest(tx.writes[0].put_entry, entry, type)
                 try:
-                    await self.put(key, value, ttl=ttl, if_revision=entry.revision if entry else 0, fence=fence)
+                    await self._write(tx, fence)
                     return value
                 except errors.ConditionFailed:
                     if time.monotonic() > deadline:
@@ -182,6 +190,13 @@ class State:
         if fence:
             tx.fence(fence)
         return (await self._room.commit(tx)).results[0]
+
+
+def _keep_the_rest(request: v1.PutEntryRequest, entry: v1.Entry, type: type[T] | None) -> None:
+    request.keep_expiry = entry.HasField("expire_time") and not request.HasField("ttl")
+    if type is not None and CONTENT_TYPE not in request.headers:
+        request.value = with_unknown_fields(request.value, entry.value, _value(entry, type), type)
+    request.headers.update({name: text for name, text in entry.headers.items() if name != CONTENT_TYPE})
 
 
 def _value(entry: v1.Entry, type: type[T] | None) -> T:

@@ -15,7 +15,7 @@ from concurrent.futures import Future
 from contextlib import aclosing, suppress
 from typing import Any, Generic, TypedDict
 
-from conclave import _loops, _sigterm, _tasks, _tracing, _writes, errors, v1
+from conclave import _loops, _sigterm, _tasks, _tracing, _webhooks, _writes, errors, v1
 from conclave._batches import is_refusal
 from conclave._connection import ANSWER_SECONDS, log
 from conclave._leases import Lease, Leases, by_queue
@@ -208,8 +208,11 @@ class Worker(Generic[T]):
     async def _handle(self, lease: Lease) -> Transaction | Exception:
         delivery = lease.delivery
         try:
+            body, content_type = delivery.body, delivery.content_type
+            if file := _webhooks.file_of(delivery):
+                body, content_type = await _webhooks.read(lease.place, delivery, file)
             try:
-                data = decode(delivery.body, delivery.content_type, self._queue._type)
+                data = decode(body, content_type, self._queue._type)
             except errors.WrongType as error:
                 return errors.Reject(error.message)
             key = f"{lease.place.key_prefix}{delivery.id.item}"
@@ -223,6 +226,8 @@ class Worker(Generic[T]):
                 async with output.reporting:
                     for path in output.broken:
                         tx.stream(path).close(WRITER_FAILED, job=job)
+            if file:
+                _webhooks.delete(tx, file)
             if delivery.keeps_result and result is not None:
                 update = v1.UpdateJobRequest(
                     name=f"jobs/{job.id}", attempt=job.attempt, result=_writes.job_value(result)

@@ -13,6 +13,7 @@ import { type Abortable, Condition, onAbort, sleep } from "../waiting.js";
 import { type Job, LeasedJob } from "./job.js";
 import { type Lease, Leases } from "./leases.js";
 import type { Place, Source } from "./source.js";
+import { readWebhook, webhookFile } from "./webhooks.js";
 
 const MAX_WINDOW = 1000;
 const MAX_REASON_BYTES = 256;
@@ -167,7 +168,9 @@ export class Worker<T> {
         const key = `${place.session.roomUid}/${place.queue}/${item}`;
         const tx = new Transaction(place);
         try {
-            const value = decode(body, contentType);
+            const sent = decode(body, contentType);
+            const file = webhookFile(lease.delivery, sent);
+            const value = file ? await readWebhook(place, file) : sent;
             const data = this.schema ? await check(this.schema, value).catch(rejectMisfit) : (value as T);
             const job = (tx.job = new LeasedJob(lease, key, data));
             const run = () => inTrace(headers, () => this.handler(job, tx));
@@ -177,6 +180,7 @@ export class Worker<T> {
             // The handler may have returned early because of its signal.
             if (lease.lost) throw lease.lost;
             job.finish(tx, result);
+            if (file) tx.files.delete(file.path);
             if (tx.seal())
                 await tx.commit({ case: "ackDeliveries", value: { parent: place.path, deliveries: [lease.id] } });
             else await this.#leases.ack(lease);

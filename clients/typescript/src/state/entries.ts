@@ -57,6 +57,19 @@ export function putRequest(name: string, value: unknown, options: PutOptions): R
     return { name, value: body, headers, ttl: duration(options.ttlMs), condition: condition(options) };
 }
 
+/** Returns the write of a value that was computed from `entry`. */
+export function updateRequest(
+    name: string,
+    value: unknown,
+    entry: api.Entry | undefined,
+    options: PutOptions,
+): RequestOf<"putEntry"> {
+    const kept = Object.entries(entry?.headers ?? {}).filter(([header]) => header !== "content-type");
+    const headers = options.headers ?? Object.fromEntries(kept);
+    const request = putRequest(name, value, { ...options, headers, ifRevision: entry?.revision ?? 0n });
+    return { ...request, keepExpiry: entry?.expireTime !== undefined && options.ttlMs === undefined };
+}
+
 export function addRequest(name: string, delta: number | bigint, options: PutOptions): RequestOf<"addToEntry"> {
     const whole = typeof delta === "bigint" ? delta : BigInt(requireInteger("delta", delta, Number.MIN_SAFE_INTEGER));
     return { name, delta: whole, ttl: duration(options.ttlMs), condition: condition(options) };

@@ -3,6 +3,18 @@ import { Closed, FieldInvalid, Reject, TooLarge } from "conclave-client";
 import { all, equal, fails, range, until } from "./support.mjs";
 
 export default {
+    async "a worker gets the body of a large webhook, and deletes its file"({ room }) {
+        const [file, seen, stop] = [`.webhooks/${"0".repeat(36)}`, [], new AbortController()];
+        await room.files.write(file, '{"commits": 300}');
+        const headers = { "webhook-file": file };
+        await room.queue("jobs").send({ file, content_type: "application/json" }, { headers });
+        await room.queue("jobs").send("passed on", { headers });
+        await room.queue("jobs").work((job) => void (seen.push(job.data) === 2 && stop.abort()), {
+            signal: stop.signal,
+        });
+        equal([seen, await all(room.files.list())], [[{ commits: 300 }, "passed on"], []]);
+    },
+
     async "a stopped worker hands over a job that outlasts its drain"({ room, raw, parent }) {
         const stop = new AbortController();
         await room.queue("jobs").configure({ maxAttempts: 1 });

@@ -8,6 +8,11 @@ const FORTY = "WITH RECURSIVE n(id) AS (SELECT 0 UNION ALL SELECT id + 1 FROM n 
 const intactIds = (rows) => rows.filter(({ body }) => body === LONG).map(({ id }) => id);
 
 export default {
+    async "columns of the same name both arrive"({ room }) {
+        const db = await room.database("d", { create: true });
+        equal(await all(db.query("SELECT 41 AS id, 77 AS id")), [{ id: 41, "id:2": 77 }]);
+    },
+
     async "a transaction applies all statements or none"({ room, other }) {
         const [db] = await Promise.all([room, other].map((each) => each.database("team/shop", { create: true })));
         await db.execute("CREATE TABLE t (v)");

@@ -23,6 +23,14 @@ export default {
         equal([await room.state.delete("key"), await room.state.delete("key")], [true, false]);
     },
 
+    async "an update keeps the expiry and the headers"({ room }) {
+        await room.state.put("key", 1, { ttlMs: 600_000, headers: { owner: "ada" } });
+        const { expireTime } = await room.state.entry("key");
+        await room.state.update("key", (count) => count + 1);
+        const entry = await room.state.entry("key");
+        equal([entry.value, entry.expireTime.getTime(), entry.headers], [2, expireTime.getTime(), { owner: "ada" }]);
+    },
+
     async "a watch is in key order, and updates in the order of their calls"({ room }) {
         const watch = room.state.watch();
         for (const key of ["b", "😀", "a", "\uff41", "ab"]) {
