@@ -3,6 +3,7 @@
 mod html;
 
 use bytes::Bytes;
+use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use mail_parser::decoders::base64::base64_decode;
 use mail_parser::decoders::quoted_printable::quoted_printable_decode;
 use mail_parser::{Encoding, MessageParser, MessagePart, MimeHeaders, PartType};
@@ -43,8 +44,8 @@ impl Contents {
         let Some(message) = (!is_too_complex).then(|| MessageParser::default().parse(content)).flatten() else {
             return Contents::default();
         };
-        let text = Some(text_of(message.text_bodies())).filter(|text| !text.trim().is_empty());
-        let text = text.unwrap_or_else(|| text_of(message.html_bodies()));
+        let text = Some(text_of(message.text_bodies(), content)).filter(|text| !text.trim().is_empty());
+        let text = text.unwrap_or_else(|| text_of(message.html_bodies(), content));
         let start = &text[..text.floor_char_boundary(MAX_TEXT_BYTES)];
         Contents {
             text: start.replace(|c: char| c.is_control() && !"\n\t".contains(c), ""),
@@ -74,14 +75,8 @@ impl Attachment {
                 && kind.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/;=.+-_".contains(&byte))
         };
         // The parser converts text to UTF-8, which would change an attached file.
-        let encoded = content.get(part.offset_body as usize..part.offset_end as usize);
-        let bytes = encoded.filter(|_| !matches!(part.body, PartType::Binary(_) | PartType::InlineBinary(_))).and_then(
-            |encoded| match part.encoding {
-                Encoding::Base64 => base64_decode(encoded),
-                Encoding::QuotedPrintable => quoted_printable_decode(encoded),
-                Encoding::None => Some(encoded.to_vec()),
-            },
-        );
+        let is_converted = !matches!(part.body, PartType::Binary(_) | PartType::InlineBinary(_));
+        let bytes = is_converted.then(|| sent_bytes(part, content)).flatten();
         Attachment {
             name,
             content_type: content_type.filter(is_plain).unwrap_or_else(|| "application/octet-stream".into()),
@@ -98,13 +93,34 @@ impl Attachment {
 }
 
 /// Joins the parts of a body. Some programs continue the text after each attachment.
-fn text_of<'a>(parts: impl Iterator<Item = &'a MessagePart<'a>>) -> String {
-    let texts = parts.filter_map(|part| match &part.body {
-        PartType::Text(text) => Some(text.to_string()),
-        PartType::Html(markup) => Some(html::text_of(markup)),
-        _ => None,
+fn text_of<'a>(parts: impl Iterator<Item = &'a MessagePart<'a>>, content: &[u8]) -> String {
+    let texts = parts.filter_map(|part| {
+        let (PartType::Text(text) | PartType::Html(text)) = &part.body else { return None };
+        let redecoded = text.contains(char::REPLACEMENT_CHARACTER).then(|| in_likeliest_encoding(part, content));
+        let text = redecoded.flatten().unwrap_or_else(|| text.to_string());
+        Some(if matches!(part.body, PartType::Html(_)) { html::text_of(&text) } else { text })
     });
     texts.collect::<Vec<_>>().join("\n")
+}
+
+/// Reads a part that names no charset, as a browser does. The parser takes such a part for UTF-8.
+fn in_likeliest_encoding(part: &MessagePart<'_>, content: &[u8]) -> Option<String> {
+    let charset = part.content_type().and_then(|kind| kind.attribute("charset"));
+    let bytes =
+        sent_bytes(part, content).filter(|_| charset.is_none_or(|name| name.eq_ignore_ascii_case("us-ascii")))?;
+    let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
+    detector.feed(&bytes[..bytes.len().min(MAX_TEXT_BYTES)], bytes.len() <= MAX_TEXT_BYTES);
+    Some(detector.guess(None, Utf8Detection::Allow).decode(&bytes).0.into_owned())
+}
+
+/// Returns a part's body without its transfer encoding, but in its own charset.
+fn sent_bytes(part: &MessagePart<'_>, content: &[u8]) -> Option<Vec<u8>> {
+    let encoded = content.get(part.offset_body as usize..part.offset_end as usize)?;
+    match part.encoding {
+        Encoding::Base64 => base64_decode(encoded),
+        Encoding::QuotedPrintable => quoted_printable_decode(encoded),
+        Encoding::None => Some(encoded.to_vec()),
+    }
 }
 
 /// Reads a name whose sections (RFC 2231) split a character. The parser decodes each section by itself.
@@ -127,6 +143,18 @@ mod tests {
              --b\r\nContent-Type: text/html\r\n\r\n{html}\r\n--b--\r\n"
         );
         assert_eq!(Contents::of(mail.as_bytes()).text, "Hi\n2 50 EUR\npay (https://a.test/?b&c)");
+    }
+
+    #[test]
+    fn body_without_a_charset_is_readable() {
+        for (header, start, text, encoding) in [
+            ("Subject: a", "", "Grüße aus Köln", encoding_rs::WINDOWS_1252),
+            ("Subject: a", "", "Grüße aus Köln \u{fffd}", encoding_rs::UTF_8),
+            ("Content-Type: text/html", "<meta charset=windows-1251>", "Привет из Москвы", encoding_rs::WINDOWS_1251),
+        ] {
+            let mail = format!("{header}\r\n\r\n{start}{text}");
+            assert_eq!(Contents::of(&encoding.encode(&mail).0).text, text);
+        }
     }
 
     #[test]

@@ -11,6 +11,9 @@ use crate::reply::Reply;
 const MAX_HEADER_BYTES: usize = 128 << 10;
 /// Maximum length of a header's value in an item.
 const MAX_VALUE_CHARS: usize = 1_000;
+/// Maximum number of addresses or ids in a list of an item, and the length of each.
+const MAX_LISTED: usize = 50;
+const MAX_LISTED_BYTES: usize = 320;
 /// Maximum number of servers that a mail may have passed.
 const MAX_HOPS: usize = 50;
 
@@ -27,6 +30,11 @@ pub struct Headers {
     pub reply_to: String,
     pub subject: String,
     pub message_id: String,
+    pub cc: Vec<String>,
+    /// The id of the mail that this one answers.
+    pub in_reply_to: String,
+    /// The ids of the thread's mails, oldest first.
+    pub references: Vec<String>,
 }
 
 impl Headers {
@@ -40,7 +48,13 @@ impl Headers {
         let fields = split(&String::from_utf8_lossy(block).to_ascii_lowercase())?;
         let text = as_text(block);
         let message = MessageParser::default().parse_headers(text.as_bytes()).ok_or(MALFORMED)?;
+        let cc = message.all_cc().flat_map(|list| list.iter()).filter_map(|person| person.address());
+        let references = message.references().as_text_list().unwrap_or_default();
+        let newest_references = &references[references.len().saturating_sub(MAX_LISTED)..];
         Ok(Headers {
+            cc: listed(cc),
+            in_reply_to: one_line(message.in_reply_to().as_text_list().and_then(|ids| ids.first()).map(AsRef::as_ref)),
+            references: listed(newest_references.iter().map(AsRef::as_ref)),
             fields,
             author: one_line(message.from().and_then(|from| from.first()?.address())),
             reply_to: one_line(message.reply_to().and_then(|to| to.first()?.address())),
@@ -82,6 +96,10 @@ impl Headers {
     fn values(&self, wanted: &str) -> Vec<&str> {
         self.fields.iter().filter(|(name, _)| name == wanted).map(|(_, value)| value.trim()).collect()
     }
+}
+
+fn listed<'a>(values: impl Iterator<Item = &'a str>) -> Vec<String> {
+    values.filter(|value| value.len() <= MAX_LISTED_BYTES).take(MAX_LISTED).map(|value| one_line(Some(value))).collect()
 }
 
 /// Reads bytes that are not UTF-8 as Latin-1, which old programs send without saying so.
@@ -132,6 +150,16 @@ mod tests {
         }
         assert_eq!(parse(&"A: b\r\n".repeat(MAX_HEADER_BYTES / 5)).unwrap_err().code, 552);
         assert_eq!(parse("Subject: =?utf-8?q?a=0D=0Ab?=").unwrap().subject, "a  b");
+    }
+
+    #[test]
+    fn answer_names_its_copies_and_its_thread() {
+        let ids: String = (0..=MAX_LISTED).map(|number| format!("\r\n <{number}@a.test>")).collect();
+        let cc = "Cc: \"Lovelace, Ada\" <a@a.test>, Team: b@a.test;\r\nCc: c@a.test";
+        let headers = parse(&format!("{cc}\r\nIn-Reply-To: <50@a.test>\r\nReferences:{ids}")).unwrap();
+        assert_eq!(headers.cc, ["a@a.test", "b@a.test", "c@a.test"]);
+        assert_eq!([&headers.in_reply_to, &headers.references[0]], ["50@a.test", "1@a.test"]);
+        assert_eq!(parse("References: <1@a.test>").unwrap().references, ["1@a.test"]);
     }
 
     #[test]
