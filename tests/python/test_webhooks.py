@@ -8,6 +8,8 @@ import time
 
 from harness import until
 
+import conclave.blocking
+
 OUT, IN = "rooms/-/webhooks/out", "rooms/lab/incomingWebhooks/in"
 SECRETS = ["whsec_" + letter * 32 for letter in "AB"]
 
@@ -99,6 +101,17 @@ def test_refused_request_is_logged_and_replayed_whole(platform, tenant):
     assert [arrival["duplicate"] for arrival in listed(tenant, f"{IN}/arrivals", 4)] == [False, True, False, False]
 
 
+def test_large_body_reaches_a_worker_and_its_file_goes_with_the_item(platform, tenant):
+    post, body = incoming(tenant, "BEARER"), {"commits": ["x" * 1_000] * 300}
+    assert [tenant.status(SECRETS[0], post, body) for _ in range(2)] == [200, 200]
+    with conclave.blocking.connect(platform.cluster.address, tenant.key) as client:
+        room, seen = client.room("lab"), []
+        room.queue("jobs").work(lambda job, _: seen.append(job.data), limit=1)
+        assert (seen, len(list(room.files.list()))) == ([body], 1)
+        tenant("POST rooms/lab/queues/jobs:purge", {})
+        until("the purged item's file is gone", lambda: not list(room.files.list()))
+
+
 def test_svix_is_accepted(tenant):
     now = str(int(time.time()))
     headers = {"svix_id": "m", "svix_timestamp": now, "svix_signature": signature(SECRETS[0], "m", now, "{}")}
@@ -110,6 +123,25 @@ def test_slack_checks_the_certificate_without_a_signature_and_sends_no_item(tena
     post = incoming(tenant, "SLACK")
     assert [tenant.status("", post, body) for body in (b"token=x&ssl_check=1", b"text=ssl_check=1")] == [200, 401]
     assert tenant.take() == []
+
+
+def test_meta_gets_its_challenge_back_and_only_a_signed_event_becomes_an_item(tenant):
+    post, body = incoming(tenant, "META"), b'{"object": "page"}'
+    handshake = post.replace("POST", "GET") + "?hub.mode=subscribe&hub.verify_token=any&hub.challenge=1158"
+    assert tenant.fetch("", handshake)[:2] == (200, b"1158")
+    signed = "sha256=" + hmac.digest(SECRETS[0].encode(), body, "sha256").hex()
+    assert [tenant.status("", post, body, x_hub_signature_256=value) for value in ("sha256=00", signed)] == [401, 200]
+    assert len(tenant.take()) == 1
+
+
+def test_microsoft_graph_gets_its_token_back_and_its_item_lacks_the_secret(tenant):
+    post = incoming(tenant, "MICROSOFT_GRAPH")
+    assert tenant.fetch("", f"{post}?validationToken=Validation%3A+%3Cb%3E", b"")[:2] == (200, b"Validation: <b>")
+    assert tenant.status("", post.replace("POST", "GET")) == 405
+    bodies = [{"value": [{"clientState": state, "resource": "me"}]} for state in ("other", SECRETS[0])]
+    assert [tenant.status("", post, body) for body in bodies] == [401, 200]
+    [item] = tenant("POST rooms/lab/queues/jobs:receive", {"maxItems": 3})["deliveries"]
+    assert json.loads(base64.b64decode(item["body"])) == {"value": [{"resource": "me"}]}
 
 
 def test_item_keeps_the_type_of_its_event_and_no_credential(tenant):

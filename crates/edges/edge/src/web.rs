@@ -12,7 +12,7 @@ use bytes::Bytes;
 use conclave_budget::Exceeded;
 use conclave_proto::status::ApiError;
 use futures::{Stream, StreamExt};
-use http::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE};
+use http::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri};
 use http_body::Frame;
 use http_body_util::{Full, StreamBody};
@@ -60,6 +60,15 @@ impl Refusal {
 pub fn service(router: Router) -> HttpService {
     let convert = |response: axum::response::Response| response.map(Body::new);
     HttpService::new(router.into_service::<Body>().map_response(convert))
+}
+
+/// Builds a response that no browser takes for anything but text.
+pub fn plain_text(text: String) -> Response<Body> {
+    let mut response = Response::new(Body::new(text));
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
 }
 
 /// Builds a response with a JSON body.

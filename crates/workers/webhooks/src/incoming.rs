@@ -23,6 +23,7 @@ use conclave_proto::v1::{self, IncomingWebhook, IncomingWebhookSettings};
 use conclave_records::fields::{check_labels, check_queue, invalid, time_of, unknown_path};
 use conclave_records::restore::Transfer;
 use conclave_records::{Collection, Name, Result, Store, etag, mask, rooms};
+use conclave_types::FeatureLevel;
 use conclave_types::limits::MAX_SECRETS;
 use conclave_worker::{Attempt, JobKind, Next, Worker};
 use uuid::Uuid;
@@ -187,9 +188,12 @@ fn check(ctx: &ServiceContext, settings: &IncomingWebhookSettings) -> Result<For
     check_queue(ctx, &settings.queue)?;
     check_labels("settings.annotations", &settings.annotations)?;
     match settings.sender() {
-        Sender::Unspecified => Err(invalid("settings.sender", "must be STANDARD, GITHUB, STRIPE, SLACK or BEARER")),
+        Sender::Unspecified => {
+            Err(invalid("settings.sender", "must be STANDARD, GITHUB, STRIPE, SLACK, META, MICROSOFT_GRAPH or BEARER"))
+        }
         Sender::Standard => Ok(Form::Standard),
         Sender::Github | Sender::Stripe | Sender::Slack | Sender::Bearer => Ok(Form::Text),
+        Sender::Meta | Sender::MicrosoftGraph => ctx.require_level(FeatureLevel(5), "this sender").map(|()| Form::Text),
     }
 }
 

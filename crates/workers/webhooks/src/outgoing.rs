@@ -54,6 +54,7 @@ pub async fn restore(transfer: &mut Transfer) -> Result<()> {
         let uid = secrets::restored_uid(&saved.uid, &to);
         let mut webhook = Webhook {
             failing_since_time: None,
+            retry_after_time: None,
             previous_secret_expire_time: None,
             name,
             uid,

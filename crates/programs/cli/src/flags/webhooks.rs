@@ -192,5 +192,7 @@ pub enum WebhookSender {
     Github,
     Stripe,
     Slack,
+    Meta,
+    MicrosoftGraph,
     Bearer,
 }

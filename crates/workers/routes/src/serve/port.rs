@@ -7,8 +7,7 @@ use conclave_edge::{Body, web};
 use conclave_proto::v1::{RouteRule, ServicePort};
 use conclave_records::requests::{VALIDATION_METHOD, VALIDATION_SECRET};
 use conclave_webhooks::Verified;
-use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Response, StatusCode};
+use http::{Response, StatusCode};
 use http_body_util::Full;
 
 pub use self::published::Published;
@@ -39,7 +38,7 @@ pub async fn answer(mut visit: Box<Visit>, rule: &RouteRule, number: u32, mut bo
         Some(sender) => {
             let bytes = web::read_body(body, MAX_SIGNED_BYTES).await?;
             match Box::pin(signature::verify(&visit, sender, setting(VALIDATION_SECRET), &bytes)).await? {
-                Verified::Challenge(text) => return Ok(plain_text(text)),
+                Verified::Challenge(text) => return Ok(web::plain_text(text)),
                 Verified::Event(id) => event_id = id,
             }
             body = Body::new(Full::new(bytes));
@@ -82,10 +81,4 @@ fn annotation<'a>(port: &'a ServicePort, path: &str, key: &str) -> Option<&'a St
     let covering = port.endpoints.iter().filter(|endpoint| below(path, &endpoint.path).is_some());
     let values = covering.filter_map(|endpoint| Some((endpoint.path.len(), endpoint.annotations.get(key)?)));
     values.max().map(|(_, value)| value).or(port.annotations.get(key))
-}
-
-fn plain_text(text: String) -> Response<Body> {
-    let mut response = Response::new(Body::new(text));
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
-    response
 }

@@ -7,19 +7,22 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{Request, State};
+use axum::response::IntoResponse;
 use axum::routing::post;
 use bytes::Bytes;
 use conclave_client::ClientError;
 use conclave_edge::budget::{Budget, Charge, Footprint, Held};
 use conclave_edge::{Body, Edge, HttpService, Peer, refusal, web};
-use conclave_proto::v1::{IncomingWebhook, WebhookArrival};
+use conclave_proto::v1::incoming_webhook_settings::Sender;
+use conclave_proto::v1::{IncomingWebhook, IncomingWebhookSettings, WebhookArrival};
 use conclave_records::Store;
 use conclave_records::fields::time_of;
 use conclave_types::ProjectId;
 use conclave_types::limits::MAX_ITEM_BYTES;
 use flate2::read::MultiGzDecoder;
+use http::header::ALLOW;
 use http::request::Parts;
-use http::{Response, StatusCode};
+use http::{Method, Response, StatusCode};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -72,7 +75,7 @@ type Answer = Result<Response<Body>, Failure>;
 pub fn service(edge: Edge) -> HttpService {
     let requests = Budget::for_one(MAX_REQUESTS);
     let shared = Arc::new(Shared { edge, requests, unverified: Mutex::default() });
-    web::service(Router::new().route("/hooks/{project}/{room}/{webhook}", post(answer)).with_state(shared))
+    web::service(Router::new().route("/hooks/{project}/{room}/{webhook}", post(answer).get(answer)).with_state(shared))
 }
 
 async fn answer(State(shared): State<Arc<Shared>>, request: Request) -> Response<Body> {
@@ -87,6 +90,10 @@ async fn receive(shared: &Arc<Shared>, request: Request) -> Answer {
         Ok(visit) => visit,
         Err(failure) => return discard(body, failure).await,
     };
+    // Only Meta's handshake is a GET. A program that merely follows a link must send no item.
+    if head.method != Method::POST && (head.method != Method::GET || visit.sender() != Sender::Meta) {
+        return Ok((StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "POST")]).into_response().map(Body::new));
+    }
     let (reply, answer) = oneshot::channel();
     // A sender that hangs up must not stop the work between the item and its mark. Each call has a time limit.
     shared.edge.finish_before_stop(STOP_GRACE, visit.serve(head, body, reply).in_current_span());
@@ -115,6 +122,10 @@ impl Visit {
         Ok(Visit { shared, store, webhook, arrival, body: Bytes::new(), memory, _place: place })
     }
 
+    fn sender(&self) -> Sender {
+        self.webhook.settings.as_ref().map_or(Sender::Unspecified, IncomingWebhookSettings::sender)
+    }
+
     /// Logs a refusal before the answer, because the log then has the only copy. An accepted sender need not wait.
     async fn serve(mut self, head: Parts, body: Body, reply: oneshot::Sender<Answer>) {
         let answer = Box::pin(self.accept(&head, body)).await;
@@ -140,14 +151,18 @@ impl Visit {
         let request = verify::Request { head, body: &body, now_seconds: edge.now_seconds() };
         self.arrival.event_id = match request.verify(settings.sender(), &secret) {
             Err(remedy) => return Err(Failure(StatusCode::UNAUTHORIZED, remedy.into())),
-            Ok(Verified::Challenge(challenge)) => {
+            Ok(Verified::Challenge(challenge)) if settings.sender() == Sender::Slack => {
                 return Ok(web::json(StatusCode::OK, &json!({"challenge": challenge})));
             }
+            Ok(Verified::Challenge(challenge)) => return Ok(web::plain_text(challenge)),
             Ok(Verified::Event(id)) => id.unwrap_or_default(),
         };
         self.arrival.verified = true;
         self.arrival.headers = headers::kept(head, &secret);
-        let body = self.decode(head, body).await?;
+        let mut body = self.decode(head, body).await?;
+        if settings.sender() == Sender::MicrosoftGraph {
+            body = verify::without_client_state(&body).into();
+        }
         self.body = body.clone();
         if settings.paused {
             return Err(unavailable("the webhook is paused"));

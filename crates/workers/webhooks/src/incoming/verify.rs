@@ -6,6 +6,7 @@ mod tests;
 
 use conclave_edge::web;
 use conclave_proto::v1::incoming_webhook_settings::Sender;
+use http::Method;
 use http::request::Parts;
 use ring::hmac;
 use serde_json::Value;
@@ -46,6 +47,8 @@ impl Request<'_> {
             Sender::Stripe => self.stripe(&key),
             Sender::Slack => self.slack(&key),
             Sender::Bearer => self.bearer(&key, secret),
+            Sender::Meta => self.meta(&key),
+            Sender::MicrosoftGraph => self.microsoft_graph(&key, secret),
             Sender::Unspecified => Err("this gateway does not know the kind of sender: upgrade it"),
         }
     }
@@ -95,9 +98,29 @@ impl Request<'_> {
 
     fn bearer(&self, key: &hmac::Key, secret: &str) -> Result<Verified> {
         let token = web::bearer(&self.head.headers).map(str::to_owned).or_else(|| web::query(&self.head.uri, "token"));
-        // Comparing the signatures of both texts takes a time that reveals nothing.
-        check(key, token.ok_or(MISMATCH)?.as_bytes(), &[hmac::sign(key, secret.as_bytes()).as_ref().to_vec()])?;
+        check_is_secret(key, secret, &token.ok_or(MISMATCH)?)?;
         Ok(Verified::Event(self.header("idempotency-key").ok().map(str::to_owned)))
+    }
+
+    /// Any verify token passes, so that the app's secret need not be in a URL. Only a signed event becomes an item.
+    fn meta(&self, key: &hmac::Key) -> Result<Verified> {
+        if self.head.method == Method::GET {
+            return web::query(&self.head.uri, "hub.challenge").map(Verified::Challenge).ok_or(MISMATCH);
+        }
+        self.github(key)
+    }
+
+    /// Two changes of one resource can have equal notifications, so none counts as a repeat.
+    fn microsoft_graph(&self, key: &hmac::Key, secret: &str) -> Result<Verified> {
+        if let Some(token) = web::query(&self.head.uri, "validationToken") {
+            return Ok(Verified::Challenge(token));
+        }
+        let json = self.json();
+        let notifications = json["value"].as_array().filter(|all| !all.is_empty()).ok_or(MISMATCH)?;
+        for notification in notifications {
+            check_is_secret(key, secret, notification["clientState"].as_str().ok_or(MISMATCH)?)?;
+        }
+        Ok(Verified::Event(None))
     }
 
     fn check_time(&self, seconds: &str) -> Result<()> {
@@ -118,6 +141,21 @@ impl Request<'_> {
 fn check(key: &hmac::Key, content: &[u8], signatures: &[Vec<u8>]) -> Result<()> {
     let mut tried = signatures.iter().take(MAX_SIGNATURES);
     if tried.any(|signature| hmac::verify(key, content, signature).is_ok()) { Ok(()) } else { Err(MISMATCH) }
+}
+
+/// Compares the signatures of both texts, which takes a time that reveals nothing.
+fn check_is_secret(key: &hmac::Key, secret: &str, text: &str) -> Result<()> {
+    check(key, text.as_bytes(), &[hmac::sign(key, secret.as_bytes()).as_ref().to_vec()])
+}
+
+/// Removes the secret from a body of Microsoft Graph. With it, whoever reads the queue could forge events.
+pub fn without_client_state(body: &[u8]) -> Vec<u8> {
+    let mut json: Value = serde_json::from_slice(body).unwrap_or_default();
+    let notifications = json.get_mut("value").and_then(Value::as_array_mut).into_iter().flatten();
+    for notification in notifications.filter_map(Value::as_object_mut) {
+        notification.remove("clientState");
+    }
+    json.to_string().into()
 }
 
 fn hex_signatures(header: &str, prefix: &str) -> Vec<Vec<u8>> {

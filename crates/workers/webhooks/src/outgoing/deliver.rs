@@ -26,7 +26,8 @@ pub const FAILURE_RETENTION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 const SUCCESS_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 const LANES: u64 = 4;
 const KEPT_ATTEMPTS: usize = 20;
-const MAX_RETRY_AFTER: Duration = Duration::from_secs(60 * 60);
+/// Longest time for which a lane waits without reading its webhook again, so that an update soon ends the wait.
+const MAX_LANE_WAIT_MS: u64 = 30_000;
 /// Time without a success after which a webhook is paused, so that its backlog does not grow for ever.
 const MAX_FAILING_MS: u64 = 3 * 24 * 60 * 60 * 1_000;
 /// Wait of a first attempt that shows a backlog, behind which no series of retries would end.
@@ -97,6 +98,10 @@ pub async fn attempt(attempt: Attempt, options: Arc<Options>) -> Result<Next> {
         return store.commit(record(&input, delivery, &answer, None, edge.now_ms())).await.map(|_| Next::Done);
     }
     let was_paused = webhook.value.settings.as_ref().is_some_and(|settings| settings.paused);
+    let wait_ms = ms_of(stored.retry_after_time).unwrap_or(0).saturating_sub(edge.now_ms());
+    if !was_paused && wait_ms > 0 {
+        return Ok(Next::Later(Duration::from_millis(wait_ms.min(MAX_LANE_WAIT_MS))));
+    }
     if !was_paused && let Some(later) = attempt.wait_for_rate(&input.event.room) {
         return Ok(later);
     }
@@ -105,10 +110,11 @@ pub async fn attempt(attempt: Attempt, options: Arc<Options>) -> Result<Next> {
     let is_given_up = pause.is_none() || (input.attempt_count == 0 && edge.now_ms() > input.event.time_ms + BACKLOG_MS);
     let has_paused = AtomicBool::new(false);
     let note = |webhook: &mut Webhook, _: &mut Transaction| -> Result<()> {
-        has_paused.store(
-            webhook.uid == input.uid && note_health(webhook, &answer.attempt, is_given_up, edge.now_ms()),
-            Relaxed,
-        );
+        let is_same = webhook.uid == input.uid;
+        if is_same {
+            note_retry_after(webhook, &answer, edge.now_ms());
+        }
+        has_paused.store(is_same && note_health(webhook, &answer.attempt, is_given_up, edge.now_ms()), Relaxed);
         Ok(())
     };
     let webhook = store.change(&input.webhook, webhook, &note).await?;
@@ -164,6 +170,13 @@ async fn send(
     Ok(answer)
 }
 
+/// Notes the time for which a receiver has asked to be left alone. The answer of another lane does not shorten it.
+fn note_retry_after(webhook: &mut Webhook, answer: &Answer, now: u64) {
+    let asked = if answer.attempt.error.is_empty() { 0 } else { now + answer.retry_after.as_millis() as u64 };
+    let until = asked.max(ms_of(webhook.retry_after_time).unwrap_or(0));
+    webhook.retry_after_time = (until > now).then(|| time_of(until));
+}
+
 /// Notes whether a webhook is failing, and pauses it if its receiver is gone. Returns true if it has done so.
 ///
 /// The last failure may lie days back, so only a delivery that `is_given_up` shows that the failure lasts.
@@ -208,7 +221,7 @@ fn record(
     if answer.attempt.error.is_empty() {
         delivery.set_state(State::Succeeded);
     } else if let Some(pause) = pause {
-        let pause_ms = pause.max(answer.retry_after.min(MAX_RETRY_AFTER)).as_millis() as u64;
+        let pause_ms = pause.max(answer.retry_after).as_millis() as u64;
         // Up to a tenth more spreads the retries of events that failed together.
         let due_ms = now_ms + pause_ms + xxh3_64(delivery.name.as_bytes()) % (pause_ms / 10 + 1);
         delivery.set_state(State::Pending);

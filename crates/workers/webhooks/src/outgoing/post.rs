@@ -1,6 +1,6 @@
 //! Signs and sends one request. No other module of this crate calls a server.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use conclave_edge::Edge;
@@ -21,6 +21,7 @@ use crate::standard;
 pub const MAX_URL_BYTES: usize = 2 << 10;
 /// Length of the start of a refusal's body that is recorded. The rest of an answer is never read.
 const EXCERPT_BYTES: usize = 256;
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(60 * 60);
 
 /// The convention for bodies and signatures.
 #[derive(Clone, Copy)]
@@ -60,7 +61,7 @@ impl Post {
         let start_ms = edge.now_ms();
         let started = Instant::now();
         let mut answer = match self.request(start_ms) {
-            Some(request) => Box::pin(exchange(edge.outgoing(), request, limit)).await,
+            Some(request) => Box::pin(exchange(edge.outgoing(), request, edge.now(), limit)).await,
             None => Answer::failure("the URL or the secret is invalid: update the webhook"),
         };
         answer.attempt.start_time = Some(time_of(start_ms));
@@ -112,7 +113,7 @@ pub fn check_url(edge: &Edge, field: &str, url: &str) -> Result<()> {
 }
 
 /// Does not use `Outgoing::send`, whose shared budget a few receivers that hang could use up.
-async fn exchange(outgoing: &Outgoing, request: Request<Bytes>, limit: Duration) -> Answer {
+async fn exchange(outgoing: &Outgoing, request: Request<Bytes>, now: SystemTime, limit: Duration) -> Answer {
     let deadline = Instant::now() + limit;
     let (head, mut body) = match timeout_at(deadline, outgoing.open(request)).await {
         Ok(Ok(response)) => response.into_parts(),
@@ -126,8 +127,17 @@ async fn exchange(outgoing: &Outgoing, request: Request<Bytes>, limit: Duration)
         excerpt.truncate(EXCERPT_BYTES);
         attempt.error = format!("the server answered {}: {:?}", attempt.status, String::from_utf8_lossy(&excerpt));
     }
-    let seconds = head.headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-    Answer { attempt, retry_after: Duration::from_secs(seconds.unwrap_or(0)) }
+    let retry_after = head.headers.get(RETRY_AFTER).and_then(|value| wait_of(value.to_str().ok()?, now));
+    Answer { attempt, retry_after: retry_after.unwrap_or_default().min(MAX_RETRY_AFTER) }
+}
+
+/// Reads a `Retry-After`, which is a number of seconds or a date.
+fn wait_of(value: &str, now: SystemTime) -> Option<Duration> {
+    value
+        .parse()
+        .ok()
+        .map(Duration::from_secs)
+        .or_else(|| httpdate::parse_http_date(value).ok()?.duration_since(now).ok())
 }
 
 #[cfg(test)]
@@ -160,8 +170,24 @@ mod tests {
         let url = format!("http://{}/", silent.local_addr().unwrap());
         let guarded = Outgoing::new(Default::default());
         for (outgoing, words) in [(guarded, "outgoing_allow"), (Outgoing::unrestricted(), "did not answer")] {
-            let answer = Box::pin(exchange(&outgoing, request(url.clone(), None), Duration::from_millis(20))).await;
+            let answer = Box::pin(exchange(
+                &outgoing,
+                request(url.clone(), None),
+                SystemTime::UNIX_EPOCH,
+                Duration::from_millis(20),
+            ))
+            .await;
             assert!(answer.attempt.error.contains(words), "{}", answer.attempt.error);
         }
+    }
+
+    #[test]
+    fn retry_after_is_seconds_or_a_date() {
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(5);
+        let values = ["20", "Thu, 01 Jan 1970 00:00:25 GMT", "Thu, 01 Jan 1970 00:00:01 GMT", "soon"];
+        assert_eq!(
+            values.map(|value| wait_of(value, now).map(|wait| wait.as_secs())),
+            [Some(20), Some(20), None, None]
+        );
     }
 }

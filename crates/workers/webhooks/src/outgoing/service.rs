@@ -123,6 +123,7 @@ async fn update(ctx: ServiceContext, request: v1::UpdateWebhookRequest) -> Resul
             webhook.scopes = scopes_of(&ctx);
         }
         webhook.failing_since_time = None;
+        webhook.retry_after_time = None;
         secrets::check(&request.secret, secret_form(settings))?;
         check(settings)?;
         if !settings.paused {

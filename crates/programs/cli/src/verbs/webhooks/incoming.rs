@@ -137,6 +137,8 @@ fn kind(sender: WebhookSender) -> Sender {
         WebhookSender::Github => Sender::Github,
         WebhookSender::Stripe => Sender::Stripe,
         WebhookSender::Slack => Sender::Slack,
+        WebhookSender::Meta => Sender::Meta,
+        WebhookSender::MicrosoftGraph => Sender::MicrosoftGraph,
         WebhookSender::Bearer => Sender::Bearer,
     }
 }

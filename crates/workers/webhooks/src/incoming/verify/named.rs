@@ -7,16 +7,15 @@ use base64::prelude::BASE64_STANDARD;
 use conclave_edge::web;
 use http::Method;
 use ring::digest::{SHA256, digest};
-use ring::hmac::{self, HMAC_SHA1_FOR_LEGACY_USE_ONLY, HMAC_SHA256, Key};
+use ring::hmac::{HMAC_SHA1_FOR_LEGACY_USE_ONLY, HMAC_SHA256, Key};
 
-use super::{MISMATCH, Request, Result, Verified, check, hex_signatures};
+use super::{MISMATCH, Request, Result, Verified, check, check_is_secret, hex_signatures};
 
 impl Request<'_> {
     /// `origin` is the scheme and the host that the sender has called.
     pub fn verify_named(&self, sender: &str, secret: &str, origin: &str) -> Result<Verified> {
         let key = &Key::new(HMAC_SHA256, secret.as_bytes());
-        let is_secret =
-            |text: &str| check(key, text.as_bytes(), &[hmac::sign(key, secret.as_bytes()).as_ref().to_vec()]);
+        let is_secret = |text: &str| check_is_secret(key, secret, text);
         match sender {
             _ if secret.is_empty() => Err(MISMATCH),
             "whatsapp" if self.head.method == Method::GET => {

@@ -46,3 +46,13 @@ fn bearer_must_be_the_whole_secret() {
     let with = |token: &str| verify(Sender::Bearer, &[("authorization", &format!("Bearer {token}"))], "", 0);
     assert_eq!([SECRET, &SECRET[..10], ""].map(with), [Ok(Verified::Event(None)), Err(MISMATCH), Err(MISMATCH)]);
 }
+
+#[test]
+fn microsoft_graph_needs_the_secret_in_each_notification() {
+    let with = |states: &[&str]| {
+        let value: Vec<_> = states.iter().map(|state| serde_json::json!({"clientState": state})).collect();
+        verify(Sender::MicrosoftGraph, &[], &serde_json::json!({"value": value}).to_string(), 0)
+    };
+    assert_eq!(with(&[SECRET, SECRET]), Ok(Verified::Event(None)));
+    assert_eq!([with(&[SECRET, "other"]), with(&[])], [Err(MISMATCH), Err(MISMATCH)]);
+}

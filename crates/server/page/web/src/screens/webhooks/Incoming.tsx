@@ -57,6 +57,8 @@ const SENDERS = [
     { id: "GITHUB", label: "GitHub" },
     { id: "STRIPE", label: "Stripe" },
     { id: "SLACK", label: "Slack" },
+    { id: "META", label: "Meta" },
+    { id: "MICROSOFT_GRAPH", label: "Microsoft Graph" },
     { id: "BEARER", label: "Bearer token" },
 ] as const;
 const idOf = ({ name }: { name: string }) => name.split("/").at(-1)!;
@@ -254,7 +256,7 @@ function Edit({ webhook }: { webhook?: IncomingWebhook }) {
                     type="password"
                     autoComplete="new-password"
                     label="Secret"
-                    hint={`${webhook ? "Empty to keep the secret." : "Empty for a random one; Stripe and Slack choose their own."} The copied command reads it from standard input.`}
+                    hint={`${webhook ? "Empty to keep the secret." : "Empty for a random one; Stripe, Slack and Meta choose their own."} The copied command reads it from standard input.`}
                     {...bind("secret")}
                 />
             </Action>
