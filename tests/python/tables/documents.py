@@ -101,7 +101,7 @@ class TestDocuments:
 
     def test_open_document_book_and_mail_are_read_and_rtf_is_refused(self, room):
         text = "<text:p>salt<text:s/>&amp; sand<office:annotation><text:p>no</text:p></office:annotation></text:p>"
-        package = """<package xmlns="http://www.idpf.org/2007/opf" version="3.0"><metadata/><manifest>
+        package = """<package xmlns="http://www.idpf.org/2007/opf" version="3.0"><metadata></metadata><manifest>
             <item id="a" href="a.xhtml" media-type="application/xhtml+xml"/></manifest>
             <spine><itemref idref="a"/></spine></package>"""
         root = '<rootfile full-path="book.opf" media-type="application/oebps-package+xml"/>'

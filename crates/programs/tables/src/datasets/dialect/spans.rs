@@ -46,6 +46,12 @@ pub fn rewrite(mut part: Expr, schema: &DFSchema) -> Result<Expr> {
         {
             call.args.iter_mut().for_each(|argument| make_even(argument, schema));
         }
+        // A part of a duration would be its whole length in that unit, and not what the larger units leave.
+        Expr::ScalarFunction(call) if call.name() == "date_part" => {
+            let durations =
+                call.args.iter_mut().filter(|value| matches!(type_of(value, schema), DataType::Duration(_)));
+            durations.for_each(|duration| make_even(duration, schema));
+        }
         Expr::AggregateFunction(call) => {
             if let ("min" | "max", [value]) = (call.func.name(), &call.params.args[..])
                 && is_uneven(value)

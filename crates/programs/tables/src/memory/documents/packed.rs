@@ -49,6 +49,9 @@ pub fn text(content: Vec<u8>) -> Result<String> {
 
 fn book(content: Vec<u8>) -> Result<String> {
     let (book, mut text) = (Epub::read(Cursor::new(content))?, String::new());
+    if book.spine().is_empty() {
+        return Err("it lists no chapters".into());
+    }
     for chapter in book.reader() {
         // HTML would read the whole chapter as the content of an empty script or title.
         let page = chapter?.content().to_owned();
