@@ -154,7 +154,8 @@ fn apply(
         return Ok(());
     };
     set_next_run(schedule, transaction, ctx.project(), next, None);
-    cancel_next_run(&before, transaction, ctx.project());
+    // The review after a pause can come so late that it finds the old job wanted again.
+    cancel_next_run(if old.paused { schedule } else { &before }, transaction, ctx.project());
     Ok(())
 }
 
