@@ -5,7 +5,7 @@
 # README.md in this folder says what the build takes, and how to get the base images without a registry.
 ARG DEBIAN=bookworm
 
-FROM rust:1.95-${DEBIAN} AS build
+FROM rust:1.100-${DEBIAN} AS build
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends libclang-dev \
     && rm -rf /var/lib/apt/lists/*

@@ -22,7 +22,7 @@ jobs:
           fetch-depth: 0
           # The Dockerfile's build stage gets a copy of .git.
           persist-credentials: false
-      - uses: dtolnay/rust-toolchain@1.95.0
+      - uses: dtolnay/rust-toolchain@1.100.0
         with:
           components: clippy
       - uses: mamba-org/setup-micromamba@v2

@@ -83,7 +83,7 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, change: impl Fn(
 fn tamper(piece: &mut [u8], left: &AtomicU64, changed: &AtomicU64) {
     let mut at = 0;
     while let Some(found) = piece[at..].windows(MARK.len()).position(|window| window == MARK) {
-        let taken = left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
+        let taken = left.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
         if taken.is_err() {
             return;
         }

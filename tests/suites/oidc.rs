@@ -107,7 +107,7 @@ async fn token_without_an_asymmetric_signature_is_refused(fixture: &mut Fixture)
 
     let public_key = fixture.provider.run(json!({"command": "publicKey"})).await?;
     let header = Header { kid, ..Header::new(Algorithm::HS256) };
-    let symmetric = jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(public_key.as_bytes()))?;
+    let symmetric = jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(public_key.as_bytes())?)?;
     assert_eq!(fixture.refusal(&symmetric).await?, Some(TokenInvalid), "HS256 with the public key");
     Ok(())
 }

@@ -1,6 +1,6 @@
 module first-steps
 
-go 1.26.0
+go 1.27.0
 
 require (
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261202194610-22e8acf14972

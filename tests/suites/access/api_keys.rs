@@ -178,7 +178,7 @@ async fn meshagent_key_signs_unexpiring_tokens(fixture: &Fixture) -> Result<()> 
         {"name": "api", "scope": api},
     ]);
     let claims = json!({"name": "helper", "sub": project_uuid, "kid": key_id, "version": "0.6.0", "grants": grants});
-    let token = jsonwebtoken::encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes()))?;
+    let token = jsonwebtoken::encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes())?)?;
     let mut caller = fixture.caller(&token).await?;
     caller.scopes.sort();
     let scopes = [

@@ -37,7 +37,7 @@ impl Signer {
         object.extend(changes.as_object().context("changes must be an object")?.clone());
         object.retain(|_, value| !value.is_null());
         let header = Header { kid: Some(self.key_id.clone()), ..Header::default() };
-        Ok(jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(self.secret.as_bytes()))?)
+        Ok(jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(self.secret.as_bytes())?)?)
     }
 
     /// Signs a token with these scopes for the test participant `ada`. Unlike [`Signer::sign`], uses Conclave's own

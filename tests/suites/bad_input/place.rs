@@ -145,7 +145,7 @@ impl Fixture {
         object.extend(claims.as_object().context("claims must be an object")?.clone());
         object.retain(|_, value| !value.is_null());
         let header = Header { kid: Some(self.key.kid.clone()), ..Header::default() };
-        Ok(jsonwebtoken::encode(&header, &all, &EncodingKey::from_secret(&self.key.secret))?)
+        Ok(jsonwebtoken::encode(&header, &all, &EncodingKey::from_secret(&self.key.secret)?)?)
     }
 
     /// Returns the claims of a valid token with an `alg: none` header and no signature.

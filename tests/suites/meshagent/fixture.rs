@@ -94,7 +94,7 @@ impl Fixture {
         let key = api_key::split(&self.key).context("not an API key")?;
         let project = key.project.context("the key names no project")?.to_string();
         let claims = json!({"name": name, "grants": grants, "sub": project, "kid": key.kid, "version": "0.56.0"});
-        Ok(jsonwebtoken::encode(&Header::default(), &claims, &EncodingKey::from_secret(key.secret.as_bytes()))?)
+        Ok(jsonwebtoken::encode(&Header::default(), &claims, &EncodingKey::from_secret(key.secret.as_bytes())?)?)
     }
 
     /// Connects a participant with [`all_apis`].

@@ -84,7 +84,7 @@ fn sign_token_as_documented(key: &str) -> Result<String> {
     let expires = jsonwebtoken::get_current_timestamp() + 3_600;
     let claims = json!({"sub": "shop", "name": "ada", "exp": expires, "grants": grants});
     let header = Header { kid: Some(id.to_owned()), ..Header::default() };
-    Ok(jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(secret.as_bytes()))?)
+    Ok(jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(secret.as_bytes())?)?)
 }
 
 fn revoke_and_restore_participant(owner: &Shell, key: &str) -> Result<()> {

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use conclave_types::ProjectId;
-use jsonwebtoken::{EncodingKey, Header};
+use jsonwebtoken::Header;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
@@ -25,8 +25,7 @@ impl ApiKeyParts<'_> {
     /// Signs a JWT, as the holder of the key would. Does not check the claims.
     pub fn sign(&self, claims: &Value) -> String {
         let header = Header { kid: Some(self.kid.clone()), ..Header::default() };
-        let secret = EncodingKey::from_secret(self.secret.as_bytes());
-        jsonwebtoken::encode(&header, claims, &secret).expect("HS256 signs with any secret")
+        crate::token::sign_with(self.secret.as_bytes(), &header, claims)
     }
 }
 

@@ -5,7 +5,6 @@ mod tests;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
@@ -68,7 +67,7 @@ impl Memory {
     }
 
     /// Cuts stalled requests whenever the budget is tight. Sets no timer while there is room.
-    pub async fn keep_room(&self) -> Infallible {
+    pub async fn keep_room(&self) -> ! {
         loop {
             if !self.budget().is_tight() {
                 self.0.room_wanted.notified().await;

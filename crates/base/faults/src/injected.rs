@@ -74,7 +74,7 @@ pub fn reached(point: Point) {
     if WANTED.point != Some(point) {
         return;
     }
-    let before = WANTED.left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
+    let before = WANTED.left.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
     if before == Ok(1) {
         if kill_process(getpid(), Signal::STOP).is_err() {
             abort();

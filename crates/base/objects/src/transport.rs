@@ -33,6 +33,7 @@ pub struct Transport {
 
 impl Transport {
     pub fn new(trust: Trust) -> Result<Transport, OpenError> {
+        #[expect(deprecated, reason = "Cargo.toml says why TLS uses ring")]
         let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()
             .map_err(|error| OpenError::Refused(error.to_string()))?

@@ -234,6 +234,7 @@ async fn load_tls_config() -> Result<ClientConfig, AnyError> {
     if roots.is_empty() {
         return Err("found no root certificates: install the system's, or set SSL_CERT_FILE to a PEM file".into());
     }
+    #[expect(deprecated, reason = "Cargo.toml says why TLS uses ring")]
     let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     Ok(builder.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth())
 }

@@ -25,7 +25,7 @@ impl ProxySettings {
 
     /// Returns the proxy for `target`, or `None` for a direct connection. Loopback and plain HTTP are always direct.
     pub fn proxy_for(&self, target: &Uri) -> Result<Option<Intercept>, &'static str> {
-        let intercept = |url: &str| Matcher::builder().https(url).no(&self.exceptions).build().intercept(target);
+        let intercept = |url: &str| Matcher::builder().https(url).no(&self.exceptions).build_lossy().intercept(target);
         // The matcher treats a malformed URL as no proxy. A well-formed placeholder tells that case from an exception.
         if self.url.is_empty() || target.host().is_some_and(is_loopback) || intercept("http://proxy").is_none() {
             return Ok(None);

@@ -19,6 +19,7 @@ use crate::{Expiry, FileKind, FileProblem, TlsError};
 /// Maximum size of a PEM file. A bundle of all public CAs has about a quarter of a mebibyte.
 const MAX_FILE_BYTES: u64 = 4 << 20;
 
+#[expect(deprecated, reason = "Cargo.toml says why TLS uses ring")]
 pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> =
     LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
 

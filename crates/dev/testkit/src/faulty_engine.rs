@@ -58,7 +58,7 @@ impl DiskFaults {
     fn consume_disk_space(&self) -> Result<(), EngineError> {
         let take = |batches: usize| if batches == usize::MAX { Some(batches) } else { batches.checked_sub(1) };
         // After one failed write, all later writes of this process fail, even if the simulated disk has space again.
-        if !self.has_failed_a_write() && self.batches.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+        if !self.has_failed_a_write() && self.batches.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
             return Ok(());
         }
         self.refused.store(true, Ordering::Relaxed);

@@ -153,10 +153,10 @@ mod tests {
 
     #[test]
     fn nats_version_is_read_from_the_require_line_of_go_mod() {
-        let go_mod = "go 1.26.0\n\ntool github.com/nats-io/nats-server/v2\n\nrequire (\n\tgolang.org/x/sys v0.50.0\n\t\
+        let go_mod = "go 1.27.0\n\ntool github.com/nats-io/nats-server/v2\n\nrequire (\n\tgolang.org/x/sys v0.50.0\n\t\
                       github.com/nats-io/nats-server/v2 v2.15.3 // indirect\n)\n";
         assert_eq!(pinned_version(go_mod), Some("v2.15.3"));
-        assert!(go_install_hint(go_mod).contains("Go 1.26.0"));
+        assert!(go_install_hint(go_mod).contains("Go 1.27.0"));
     }
 
     #[test]

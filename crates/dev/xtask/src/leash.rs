@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn helper_process_that_acts_as_the_watchdog() {
         if let Ok(script) = std::env::var(SCRIPT) {
-            run(&["sh", "-c", &script].map(str::to_owned)).expect("it ends by itself");
+            let _ = run(&["sh", "-c", &script].map(str::to_owned)).expect("it ends by itself");
         }
     }
 

@@ -32,6 +32,7 @@ mod quick_build;
 mod release;
 mod released;
 mod reports;
+mod runtimes;
 mod scale;
 mod setup;
 mod shipped;
@@ -137,6 +138,13 @@ fn run() -> Result<ExitCode> {
     let mut arguments = std::env::args().skip(1);
     let task = arguments.next().unwrap_or_default();
     let rest: Vec<String> = arguments.collect();
+    let runs_scripts =
+        ["test", "ci", "agents", "release", "soak", "kube", "dashboards", "page"].contains(&task.as_str());
+    if runs_scripts && let Some(path) = runtimes::path(&Cargo::find()?.tools())? {
+        let mut again = Command::new(std::env::current_exe()?);
+        again.arg(&task).args(&rest).env("PATH", path);
+        return replace_process(again);
+    }
     match task.as_str() {
         "bench" if rest.iter().any(|argument| argument == "--help" || argument == "-h") => print_usage(),
         "dev" => dev(&prepared_quick_build(Purpose::Build)?, &rest),

@@ -14,14 +14,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 use crate::bounded;
-use crate::programs::{PYTHON, UV};
+use crate::programs::{MESHAGENT_PYTHON, UV};
 use crate::setup::is_program_installed;
 
 /// Time limit for one download. Most downloads are a few megabytes, but the Node.js release for the benchmark against
 /// other Yjs servers is 50 MB.
 const DOWNLOAD_LIMIT: Duration = Duration::from_secs(10 * 60);
 const REQUIREMENTS: &str = "requirements.txt";
-/// A file `NAME.requirements.txt` defines the virtual environment `NAME`, which uses the pinned [`PYTHON`].
+/// A file `NAME.requirements.txt` defines the virtual environment `NAME`, which uses the pinned [`MESHAGENT_PYTHON`].
 const NAMED_REQUIREMENTS: &str = ".requirements.txt";
 
 /// A set of packages, defined by the files that pin their versions.
@@ -56,8 +56,7 @@ pub const IDENTITY: Pins = Pins {
     folder: "tests/identity",
     files: &["package.json", "package-lock.json"],
 };
-/// Pinned packages for the `mesh_team` suite: the official MCP inspector, the Node.js version that runs it, and the MCP
-/// SDK for Python.
+/// Pinned packages for the `mesh_team` suite: the official MCP inspector, and the MCP SDK for Python.
 pub const MCP: Pins = Pins {
     name: "mcp",
     variable: "CONCLAVE_MCP",
@@ -201,7 +200,7 @@ impl Pins {
         }
         for file in self.files {
             if let Some(name) = file.strip_suffix(NAMED_REQUIREMENTS) {
-                let python = PYTHON.installed(tools)?.join("bin/python3");
+                let python = MESHAGENT_PYTHON.installed(tools)?.join("bin/python3");
                 if !folder.join(name).is_dir() {
                     install_python_packages(tools, &folder, &python.display().to_string(), file, name)?;
                 }

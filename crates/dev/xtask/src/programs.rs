@@ -38,7 +38,10 @@ pub struct Program(Package);
 /// CRC-32C, so nothing that ships or is measured uses it.
 pub const ROCKSDB: Package = Package { name: "rocksdb", version: "11.8.1", build: "*default" };
 /// The interpreter that MeshAgent's SDKs need.
-pub const PYTHON: Package = Package { name: "python", version: "3.13.16", build: "*cp313" };
+pub const MESHAGENT_PYTHON: Package = Package { name: "python", version: "3.13.16", build: "*cp313" };
+/// The runtimes for a machine whose own are too old.
+pub const PYTHON: Package = Package { name: "python", version: "3.15.1", build: "*cp315" };
+pub const NODE: Package = Package { name: "nodejs", version: "26.10.0", build: "*" };
 /// Runs the tests.
 pub const NEXTEST: Program = Program(Package { name: "cargo-nextest", version: "0.9.132", build: "*" });
 /// Checks third-party crates against `deny.toml`.

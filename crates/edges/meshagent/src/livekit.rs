@@ -65,7 +65,8 @@ pub async fn invoke(call: &mut Call) -> Result<Content> {
             "canUpdateOwnMetadata": true,
         },
     });
-    let token = jsonwebtoken::encode(&Header::default(), &claims, &EncodingKey::from_secret(server.secret.as_bytes()));
+    let token = EncodingKey::from_secret(server.secret.as_bytes())
+        .and_then(|key| jsonwebtoken::encode(&Header::default(), &claims, &key));
     let token = token.map_err(|error| Error::new(Code::OperationFailed, format!("cannot sign a token: {error}")))?;
     Ok(Content::json(json!({"url": server.url, "token": token})))
 }

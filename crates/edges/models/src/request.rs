@@ -45,8 +45,7 @@ pub async fn relay(exchange: &Arc<Exchange>, method: Method, body: Body) -> Resu
 
     let (prompt, request) = check(exchange, &body).await?;
     let is_streamed = request.is_set("stream");
-    let asking_for_usage =
-        Some(request).filter(|_| exchange.endpoint.path == "chat/completions").and_then(ask_for_usage);
+    let asking_for_usage = (exchange.endpoint.path == "chat/completions").then_some(request).and_then(ask_for_usage);
     let asking_for_usage = asking_for_usage.map(|copy| Footprint::current().kept().attach(copy));
     let body = if exchange.endpoint.kind == Kind::Catalog { Bytes::new() } else { body };
     let (client, receiver) = mpsc::channel(1);

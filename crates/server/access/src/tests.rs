@@ -272,8 +272,12 @@ async fn token_is_refused_without_expiry_unless_signed_by_a_meshagent_key_or_if_
         let sign = |exp: Option<u64>, admin| {
             let grants = json!([{"name": "api", "scope": {"admin": admin}}]);
             let claims = json!({"name": "ada", "sub": sub, "kid": parts.kid, "exp": exp, "grants": grants});
-            jsonwebtoken::encode(&Header::default(), &claims, &EncodingKey::from_secret(parts.secret.as_bytes()))
-                .unwrap()
+            jsonwebtoken::encode(
+                &Header::default(),
+                &claims,
+                &EncodingKey::from_secret(parts.secret.as_bytes()).unwrap(),
+            )
+            .unwrap()
         };
         assert_eq!(scene.refusal(&sign(Some(scene.now.0), json!({}))).await, None);
         assert_eq!(scene.refusal(&sign(None, json!({}))).await, without_expiry);

@@ -4,11 +4,8 @@ mod html;
 
 use bytes::Bytes;
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
-use mail_parser::decoders::base64::base64_decode;
-use mail_parser::decoders::quoted_printable::quoted_printable_decode;
-use mail_parser::{Encoding, MessageParser, MessagePart, MimeHeaders, PartType};
+use mail_parser::{MessageParser, MessagePart, PartKind};
 use memchr::memmem;
-use regex_lite::Regex;
 
 use crate::headers::one_line;
 
@@ -44,27 +41,20 @@ impl Contents {
         let Some(message) = (!is_too_complex).then(|| MessageParser::default().parse(content)).flatten() else {
             return Contents::default();
         };
-        let text = Some(text_of(message.text_bodies(), content)).filter(|text| !text.trim().is_empty());
-        let text = text.unwrap_or_else(|| text_of(message.html_bodies(), content));
+        let text = Some(text_of(message.text_body())).filter(|text| !text.trim().is_empty());
+        let text = text.unwrap_or_else(|| text_of(message.html_body()));
         let start = &text[..text.floor_char_boundary(MAX_TEXT_BYTES)];
         Contents {
             text: start.replace(|c: char| c.is_control() && !"\n\t".contains(c), ""),
-            attachments: message
-                .attachments()
-                .take(MAX_ATTACHMENTS)
-                .map(|part| Attachment::of(part, content))
-                .collect(),
-            is_complete: start.len() == text.len() && message.attachment_count() <= MAX_ATTACHMENTS,
+            attachments: message.attachments().take(MAX_ATTACHMENTS).map(Attachment::of).collect(),
+            is_complete: start.len() == text.len() && message.attachments().len() <= MAX_ATTACHMENTS,
         }
     }
 }
 
 impl Attachment {
-    fn of(part: &MessagePart<'_>, content: &[u8]) -> Attachment {
+    fn of(part: MessagePart<'_>) -> Attachment {
         let mut name = one_line(part.attachment_name());
-        if name.contains(char::REPLACEMENT_CHARACTER) {
-            name = rejoined_name(part, content).unwrap_or(name);
-        }
         name.truncate(name.floor_char_boundary(MAX_NAME_BYTES));
         let content_type = part.content_type().and_then(|kind| {
             let charset = kind.attribute("charset").map(|charset| format!(";charset={charset}")).unwrap_or_default();
@@ -74,13 +64,10 @@ impl Attachment {
             kind.len() <= MAX_TYPE_BYTES
                 && kind.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/;=.+-_".contains(&byte))
         };
-        // The parser converts text to UTF-8, which would change an attached file.
-        let is_converted = !matches!(part.body, PartType::Binary(_) | PartType::InlineBinary(_));
-        let bytes = is_converted.then(|| sent_bytes(part, content)).flatten();
         Attachment {
             name,
             content_type: content_type.filter(is_plain).unwrap_or_else(|| "application/octet-stream".into()),
-            bytes: bytes.unwrap_or_else(|| part.contents().to_vec()).into(),
+            bytes: part.decoded().into_owned().into(),
         }
     }
 
@@ -93,41 +80,23 @@ impl Attachment {
 }
 
 /// Joins the parts of a body. Some programs continue the text after each attachment.
-fn text_of<'a>(parts: impl Iterator<Item = &'a MessagePart<'a>>, content: &[u8]) -> String {
+fn text_of<'a>(parts: impl Iterator<Item = MessagePart<'a>>) -> String {
     let texts = parts.filter_map(|part| {
-        let (PartType::Text(text) | PartType::Html(text)) = &part.body else { return None };
-        let redecoded = text.contains(char::REPLACEMENT_CHARACTER).then(|| in_likeliest_encoding(part, content));
-        let text = redecoded.flatten().unwrap_or_else(|| text.to_string());
-        Some(if matches!(part.body, PartType::Html(_)) { html::text_of(&text) } else { text })
+        let text = part.text()?;
+        let redecoded = text.contains(char::REPLACEMENT_CHARACTER).then(|| in_likeliest_encoding(part));
+        let text = redecoded.flatten().unwrap_or_else(|| text.into_owned());
+        Some(if matches!(part.kind(), PartKind::Html) { html::text_of(&text) } else { text })
     });
     texts.collect::<Vec<_>>().join("\n")
 }
 
 /// Reads a part that names no charset, as a browser does. The parser takes such a part for UTF-8.
-fn in_likeliest_encoding(part: &MessagePart<'_>, content: &[u8]) -> Option<String> {
+fn in_likeliest_encoding(part: MessagePart<'_>) -> Option<String> {
     let charset = part.content_type().and_then(|kind| kind.attribute("charset"));
-    let bytes =
-        sent_bytes(part, content).filter(|_| charset.is_none_or(|name| name.eq_ignore_ascii_case("us-ascii")))?;
+    let bytes = charset.is_none_or(|name| name.eq_ignore_ascii_case("us-ascii")).then(|| part.decoded())?;
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
     detector.feed(&bytes[..bytes.len().min(MAX_TEXT_BYTES)], bytes.len() <= MAX_TEXT_BYTES);
     Some(detector.guess(None, Utf8Detection::Allow).decode(&bytes).0.into_owned())
-}
-
-/// Returns a part's body without its transfer encoding, but in its own charset.
-fn sent_bytes(part: &MessagePart<'_>, content: &[u8]) -> Option<Vec<u8>> {
-    let encoded = content.get(part.offset_body as usize..part.offset_end as usize)?;
-    match part.encoding {
-        Encoding::Base64 => base64_decode(encoded),
-        Encoding::QuotedPrintable => quoted_printable_decode(encoded),
-        Encoding::None => Some(encoded.to_vec()),
-    }
-}
-
-/// Reads a name whose sections (RFC 2231) split a character. The parser decodes each section by itself.
-fn rejoined_name(part: &MessagePart<'_>, content: &[u8]) -> Option<String> {
-    let headers = String::from_utf8_lossy(content.get(part.offset_header as usize..part.offset_body as usize)?);
-    let joined = Regex::new(r"(?i);\s*(file)?name\*[1-9]\d*\*=").ok()?.replace_all(&headers, "");
-    Some(one_line(MessageParser::default().parse_headers(joined.as_bytes())?.attachment_name()))
 }
 
 #[cfg(test)]

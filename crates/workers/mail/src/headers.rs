@@ -48,13 +48,13 @@ impl Headers {
         let fields = split(&String::from_utf8_lossy(block).to_ascii_lowercase())?;
         let text = as_text(block);
         let message = MessageParser::default().parse_headers(text.as_bytes()).ok_or(MALFORMED)?;
-        let cc = message.all_cc().flat_map(|list| list.iter()).filter_map(|person| person.address());
-        let references = message.references().as_text_list().unwrap_or_default();
+        let cc = message.all_cc().flat_map(|list| list.mailboxes()).filter_map(|person| person.address());
+        let references = Vec::from_iter(message.references().into_iter().flat_map(|ids| ids.iter()));
         let newest_references = &references[references.len().saturating_sub(MAX_LISTED)..];
         Ok(Headers {
             cc: listed(cc),
-            in_reply_to: one_line(message.in_reply_to().as_text_list().and_then(|ids| ids.first()).map(AsRef::as_ref)),
-            references: listed(newest_references.iter().map(AsRef::as_ref)),
+            in_reply_to: one_line(message.in_reply_to().and_then(|ids| ids.first())),
+            references: listed(newest_references.iter().copied()),
             fields,
             author: one_line(message.from().and_then(|from| from.first()?.address())),
             reply_to: one_line(message.reply_to().and_then(|to| to.first()?.address())),

@@ -29,7 +29,7 @@ impl Turns {
         let tag = hash >> 32 << 32;
         let next = |slot: u64| if slot >> 32 << 32 == tag { slot.wrapping_add(1) } else { tag + 1 };
         let (Ok(before) | Err(before)) =
-            self.0[hash as usize % SLOTS].fetch_update(Relaxed, Relaxed, |slot| Some(next(slot)));
+            self.0[hash as usize % SLOTS].try_update(Relaxed, Relaxed, |slot| Some(next(slot)));
         MAX_PRIORITY.saturating_sub((next(before) as u32).max(1).ilog(4))
     }
 }

@@ -62,7 +62,7 @@ fn bad_claim(token: &str) -> String {
 
 /// Signs any claims with any header, as a forger or another library would.
 fn sign(header: &Header, claims: &Value, secret: &[u8]) -> String {
-    jsonwebtoken::encode(header, claims, &EncodingKey::from_secret(secret)).expect("it signs")
+    jsonwebtoken::encode(header, claims, &EncodingKey::from_secret(secret).unwrap()).expect("it signs")
 }
 
 fn hs256(claims: &Value) -> String {

@@ -15,6 +15,7 @@ fn tls_configs(host: &str) -> (ClientConfig, ServerConfig) {
     let certificate = rcgen::CertificateParams::new(vec![host.to_owned()]).unwrap().self_signed(&key).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(certificate.der().clone()).unwrap();
+    #[expect(deprecated, reason = "Cargo.toml says why TLS uses ring")]
     let crypto = Arc::new(rustls::crypto::ring::default_provider());
     let client = ClientConfig::builder_with_provider(crypto.clone()).with_safe_default_protocol_versions().unwrap();
     let server = ServerConfig::builder_with_provider(crypto).with_safe_default_protocol_versions().unwrap();

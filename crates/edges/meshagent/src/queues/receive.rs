@@ -7,7 +7,6 @@
 //! | the gateway dies first | goes to the next receiver when its lease expires |
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use base64::Engine;
@@ -147,7 +146,7 @@ async fn lease(connection: &Connection, request: ReceiveItemsRequest) -> Result<
 }
 
 /// Extends the lease while the answer waits for a slow client.
-async fn keep_leased(connection: &Connection, queue: &str, deliveries: &[DeliveryId]) -> Infallible {
+async fn keep_leased(connection: &Connection, queue: &str, deliveries: &[DeliveryId]) -> ! {
     loop {
         sleep(Duration::from_millis(LEASE_MS / 3)).await;
         let lease = Some(duration_of_ms(LEASE_MS));

@@ -53,6 +53,7 @@ pub(super) fn for_address(address: &str) -> Result<Route> {
 
 pub(super) fn route(address: &str, roots: RootCertStore, proxies: &ProxySettings) -> Result<Route> {
     let target: Uri = address.parse().context("the gateway's address is not a URL; check --address")?;
+    #[expect(deprecated, reason = "Cargo.toml says why TLS uses ring")]
     let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)

@@ -257,7 +257,7 @@ fn edit_in_place(
     }
     let is_empty = matches!(text.split_whitespace().collect::<String>().as_str(), "" | "{}");
     let is_unneeded = is_empty && remaining.is_empty() && matches!(original, Original::Absent);
-    apply_all(record.format, Some(text).filter(|_| !is_unneeded), wanted)
+    apply_all(record.format, (!is_unneeded).then_some(text), wanted)
 }
 
 /// Returns `FILE.before-conclave`, with a number at the end if a file of that name exists.

@@ -3,7 +3,6 @@
 //! The visits at the start of Raft streams are not enough, because two followers exchange no calls until an election.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::mem::take;
 use std::time::Duration;
 
@@ -53,7 +52,7 @@ impl PeerCheck {
         }
     }
 
-    async fn keep_visiting(&self, seeds: &[String]) -> Infallible {
+    async fn keep_visiting(&self, seeds: &[String]) -> ! {
         let mut visits = FuturesUnordered::new();
         let mut running = BTreeSet::new();
         let mut paused_until: BTreeMap<String, Instant> = BTreeMap::new();

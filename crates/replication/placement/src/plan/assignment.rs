@@ -74,8 +74,8 @@ impl Assignment {
                 self.exchange(node, reached);
                 return true;
             }
-            for other in 0..self.groups.len() {
-                if self.groups[other].contains(&node) && exchanged.insert(other) {
+            for (other, members) in self.groups.iter().enumerate() {
+                if members.contains(&node) && exchanged.insert(other) {
                     reach(&mut reached, &mut open, other, Some(node));
                 }
             }

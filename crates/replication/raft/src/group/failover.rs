@@ -6,7 +6,6 @@
 //! When the transport tells a follower that the leader's process has ended, the follower waives the lease and asks for
 //! pre-votes. Followers without such a report still refuse, so an election starts only if a majority has lost the leader.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 
@@ -63,7 +62,7 @@ pub(crate) struct LeaseWaiver {
 
 impl Failover {
     /// Starts an election whenever one is due. Never returns; the caller drops the future to stop.
-    pub(crate) async fn run(&self, mut changes: watch::Receiver<()>) -> Infallible {
+    pub(crate) async fn run(&self, mut changes: watch::Receiver<()>) -> ! {
         loop {
             let role = self.role();
             // openraft elects a sole voter without any timeout.
@@ -73,7 +72,7 @@ impl Failover {
             tokio::select! {
                 biased;
                 changed = changes.changed() => if changed.is_err() {
-                    return pending().await;
+                    pending::<!>().await
                 },
                 () = self.wait_until_gone(&role) => self.campaign_early(&role).await,
                 never = self.campaign_after_each_timeout(&role), if !is_alone && !role.state.is_leader() => return never,
@@ -109,7 +108,7 @@ impl Failover {
         Some(waiver.map_or_else(|| heard + self.node.timing(self.leader_address(role)).lease(), |waiver| waiver.at))
     }
 
-    async fn campaign_after_each_timeout(&self, role: &Role) -> Infallible {
+    async fn campaign_after_each_timeout(&self, role: &Role) -> ! {
         let (turns_before, turns) = self.turn(role);
         let mut since = Instant::now();
         loop {

@@ -6,7 +6,6 @@
 //!
 //! The vote has to wait for the disk. The [keeper](super::keeper) therefore silences the leader at the same moment.
 
-use std::convert::Infallible;
 use std::future::pending;
 
 use openraft::raft::VoteRequest;
@@ -33,7 +32,7 @@ impl Resignation {
 
 impl Failover {
     /// Steps down once a resignation from the leadership with `vote` is due. Never returns.
-    pub(super) async fn resign_when_due(&self, vote: Vote) -> Infallible {
+    pub(super) async fn resign_when_due(&self, vote: Vote) -> ! {
         let term = LeaderTerm::from(vote.leader_id);
         let mut planned = self.resignation.subscribe();
         loop {

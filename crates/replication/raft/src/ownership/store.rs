@@ -104,7 +104,7 @@ pub(crate) fn plan_installation(
     for (shard, offered) in listed {
         let Some(present) = read_owner(view, *shard)? else { continue };
         if !offered.is_active() && present.rank() >= offered.rank() {
-            skipped.extend(Some(keys::shard_range(*shard)).filter(|_| !planted(Bug::OverwriteNewerShard)));
+            skipped.extend((!planted(Bug::OverwriteNewerShard)).then(|| keys::shard_range(*shard)));
         } else if present.rank() > offered.rank() {
             // Skipping the shard would let the entries after the snapshot run on another state.
             return Ok(Installation::Refused("a shard of the snapshot has been released since"));

@@ -1,7 +1,6 @@
 //! Makes one call of a tool on a session inside the gateway. Opening that session writes nothing to the log.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -60,7 +59,7 @@ impl RunningCall {
 
     /// Serves the session without granting credit. Unread frames would otherwise fill the connection to the host, which
     /// other clients share. Cancel-safe.
-    pub async fn keep_connected(&mut self) -> Infallible {
+    pub async fn keep_connected(&mut self) -> ! {
         loop {
             self.exchange().await;
         }

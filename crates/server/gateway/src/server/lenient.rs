@@ -18,10 +18,15 @@ use tokio::time::{Sleep, sleep};
 use super::HEADER_TIMEOUT;
 use super::request_lines::RequestLines;
 
-/// A client's connection whose queries are encoded as they are read. It never waits for more bytes than have arrived.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// A client's connection whose queries are encoded as they are read. It waits for more bytes than have arrived only
+/// within the preface of HTTP/2, because hyper refuses one that comes in pieces.
 pub struct LenientQueries {
     connection: Accepted,
     lines: RequestLines,
+    /// Number of bytes that are held back, while all that has arrived is a start of [`PREFACE`].
+    preface_bytes: Option<usize>,
     /// The rest of the last read, which grew when it was encoded.
     unread: Bytes,
     /// Set while a request's head is incomplete.
@@ -30,12 +35,29 @@ pub struct LenientQueries {
 
 impl LenientQueries {
     pub fn new(connection: Accepted) -> Self {
-        LenientQueries { connection, lines: RequestLines::default(), unread: Bytes::new(), head_deadline: None }
+        LenientQueries {
+            connection,
+            lines: RequestLines::default(),
+            preface_bytes: Some(0),
+            unread: Bytes::new(),
+            head_deadline: None,
+        }
     }
 }
 
 impl AsyncRead for LenientQueries {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        while let Some(held) = self.preface_bytes {
+            let start = buffer.filled().len();
+            ready!(Pin::new(&mut self.connection).poll_read(cx, buffer))?;
+            let first = [&PREFACE[..held], &buffer.filled()[start..]].concat();
+            buffer.set_filled(start);
+            let is_partial = (held + 1..PREFACE.len()).contains(&first.len()) && PREFACE.starts_with(&first);
+            self.preface_bytes = is_partial.then_some(first.len());
+            if !is_partial {
+                self.unread = encode_at(&first, &self.lines.find_unencoded(&first));
+            }
+        }
         if self.unread.is_empty() {
             if self.lines.is_in_head() {
                 let deadline = self.head_deadline.get_or_insert_with(|| Box::pin(sleep(HEADER_TIMEOUT)));
@@ -120,6 +142,15 @@ mod tests {
             }
             assert_eq!(String::from_utf8_lossy(&read), expected, "pieces of {size}");
         }
+    }
+
+    #[tokio::test]
+    async fn preface_that_arrives_in_pieces_is_passed_on_whole() {
+        let (near, mut far) = tokio::io::duplex(3);
+        tokio::spawn(async move { tokio::io::AsyncWriteExt::write_all(&mut far, PREFACE).await });
+        let mut read = Vec::with_capacity(100);
+        LenientQueries::new(Accepted::Other(Box::new(near))).read_buf(&mut read).await.unwrap();
+        assert_eq!(read, PREFACE);
     }
 
     #[tokio::test]

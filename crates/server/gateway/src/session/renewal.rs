@@ -1,6 +1,5 @@
 //! Takes the new tokens that a client sends in its pings, so that its session outlasts each of them.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -22,7 +21,7 @@ pub fn token_in(envelope: &ClientEnvelope<'_>) -> Option<String> {
 }
 
 /// Ignores a bad token. The client learns the reason when it reconnects with that token.
-pub async fn run(authority: Option<&Authority>, caller: &Caller, mut tokens: watch::Receiver<String>) -> Infallible {
+pub async fn run(authority: Option<&Authority>, caller: &Caller, mut tokens: watch::Receiver<String>) -> ! {
     while let Some(authority) = authority
         && tokens.changed().await.is_ok()
     {

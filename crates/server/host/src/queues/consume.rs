@@ -152,7 +152,7 @@ impl Deliveries {
     /// Lets the consumer hold `by` more unacknowledged deliveries, up to [`MAX_WINDOW`].
     pub fn widen(&self, by: u32) {
         let grown = |size: u32| Some(size.saturating_add(by).min(MAX_WINDOW));
-        let _ = self.window.size.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grown);
+        let _ = self.window.size.try_update(Ordering::Relaxed, Ordering::Relaxed, grown);
         self.window.grown.notify_one();
     }
 }

@@ -52,7 +52,8 @@ pub fn envelope(event: &str, data: &Value) -> String {
 /// Returns the value of the header [`SIGNATURE`].
 pub fn sign(secret: &str, body: &[u8]) -> Option<String> {
     let claims = json!({"sha256": hex::encode(digest(&SHA256, body))});
-    let token = jsonwebtoken::encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes())).ok()?;
+    let token =
+        jsonwebtoken::encode(&Header::default(), &claims, &EncodingKey::from_secret(secret.as_bytes()).ok()?).ok()?;
     Some(format!("Bearer {token}"))
 }
 

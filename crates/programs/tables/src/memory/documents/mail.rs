@@ -1,13 +1,13 @@
 //! Reads the headers that a reader sees, and the body, of a mail's file.
 
-use mail_parser::{Address, MessageParser, PartType};
+use mail_parser::{AddressList, MessageParser, PartKind};
 
 use super::html;
 
 pub fn text(content: &[u8]) -> Option<String> {
     let message = MessageParser::default().parse(content)?;
-    let people = |list: Option<&Address<'_>>| {
-        let named = list?.iter().map(|one| Vec::from_iter(one.name().into_iter().chain(one.address())).join(" "));
+    let people = |list: Option<AddressList<'_>>| {
+        let named = list?.mailboxes().map(|one| Vec::from_iter(one.name().into_iter().chain(one.address())).join(" "));
         Some(Vec::from_iter(named).join(", "))
     };
     let headers = [
@@ -18,11 +18,11 @@ pub fn text(content: &[u8]) -> Option<String> {
     ];
     let mut text: String =
         headers.into_iter().filter_map(|(name, value)| Some(format!("{name}: {}\n", value?))).collect();
-    for part in message.text_bodies() {
-        match &part.body {
-            PartType::Text(body) => text.extend(["\n", body]),
-            PartType::Html(page) => text.extend(["\n", &html::text(page).ok()?]),
-            _ => {}
+    for part in message.text_body() {
+        match (part.kind(), part.text()) {
+            (PartKind::Html, Some(page)) => text.extend(["\n", &html::text(&page).ok()?]),
+            (_, Some(body)) => text.extend(["\n", &body]),
+            (_, None) => {}
         }
     }
     Some(text.replace("\r\n", "\n"))

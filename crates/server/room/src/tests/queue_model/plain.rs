@@ -211,7 +211,7 @@ impl Model {
                     results.push(DeliveryResult::AlreadyDone);
                 }
                 Some(result) => {
-                    current.extend(Some(delivery.item).filter(|_| result == DeliveryResult::Done));
+                    current.extend((result == DeliveryResult::Done).then_some(delivery.item));
                     results.push(result);
                 }
             }

@@ -57,7 +57,7 @@ async fn run(loads: &[Load]) -> Counts {
             let (admission, inlet) = (admission.clone(), inlet.clone());
             let flow = Flow { host: None, project: project.parse().unwrap(), room: format!("r{room}").parse().ok() };
             clients.spawn(async move {
-                for turn in 0.. {
+                for turn in 0..=u64::MAX {
                     let ticket = admission.admit(&flow, bytes).await;
                     let (answer, answered) = oneshot::channel();
                     let _ = inlet.send(Proposal { answer, ..write(project, room, bytes) }).await;
