@@ -136,6 +136,44 @@ async def test_step_runs_again_if_it_cannot_keep_its_appends(room):
     assert await text_of(room.stream("a").follow()) == "a" + "b" * 300_000
 
 
+async def test_step_that_swallows_its_cancellation_is_not_kept(room):
+    async def handle(job, tx):
+        async def ask():
+            with contextlib.suppress(asyncio.CancelledError):
+                await (asyncio.Event().wait() if job.attempt == 1 else asyncio.sleep(0))
+                return "whole"
+            return "half"
+
+        return await job.step("ask", ask)
+
+    handle_of_job = await room.queue("q").submit(None)
+    await room.queue("q").work(handle, limit=2, timeout=1)
+    assert await handle_of_job.result() == "whole"
+
+
+async def test_certain_failure_ends_the_job_in_its_first_attempt_with_its_cause(room):
+    async def reject():
+        raise conclave.Reject("no such order")
+
+    async def handle(job, tx):
+        if job.data == "step":
+            await job.step("fetch", lambda: "x" * 300_000)
+        if job.data == "writes":
+            for number in range(200):
+                tx.state.put(f"key-{number}", number)
+        if job.data == "group":
+            async with asyncio.TaskGroup() as group:
+                group.create_task(reject())
+        return {"large": "x" * 300_000, "opaque": object()}.get(job.data)
+
+    causes = {"step": "fetch", "writes": "128", "group": "no such order", "large": "262144", "opaque": "JSON"}
+    handles = {kind: await room.queue("q").submit(kind) for kind in causes}
+    await room.queue("q").work(handle, limit=len(causes))
+    for kind, cause in causes.items():
+        status = await handles[kind].status()
+        assert status.state == "failed" and cause in status.error, kind
+
+
 async def test_misused_steps_are_refused_and_the_last_progress_counts(room):
     async def handle(job, tx):
         with pytest.raises(ZeroDivisionError):

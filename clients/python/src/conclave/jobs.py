@@ -1,26 +1,25 @@
 """A job, as its handler sees it and as its sender does."""
 
+import asyncio
 import inspect
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
-from contextlib import aclosing
+import math
+import time
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping
+from contextlib import aclosing, contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic
-
-from typing_extensions import TypeVar
+from typing import Any, TypeVar
 
 from conclave import _writes, errors, v1
 from conclave._output import Output, Step, enclosing_steps, unpack
 from conclave._values import T, decode
-
-if TYPE_CHECKING:
-    from conclave._sources import Place
-    from conclave.room import Room
+lazy from conclave._sources import Place
+lazy from conclave.room import Room
 
 R = TypeVar("R", default=Any)
 
 
 @dataclass(slots=True)
-class Job(Generic[T]):
+class Job[T = Any]:
     """One attempt to process an item."""
 
     data: T
@@ -29,8 +28,10 @@ class Job(Generic[T]):
     delivery: v1.Delivery = field(repr=False)
     #: True once the handler's writes can no longer be committed. A long blocking handler should check it.
     is_cancelled: bool = False
-    _place: "Place | None" = field(default=None, repr=False, compare=False)
+    _place: Place | None = field(default=None, repr=False, compare=False)
     _used_output: Output | None = field(default=None, repr=False, compare=False)
+    #: The end of the attempt's time, by `time.monotonic`.
+    _deadline: float = field(default=math.inf, repr=False, compare=False)
 
     @property
     def id(self) -> str:
@@ -38,7 +39,7 @@ class Job(Generic[T]):
         return self.key.partition("/")[2].replace("/", "-")
 
     @property
-    def room(self) -> "Room":
+    def room(self) -> Room:
         return self._room()
 
     @property
@@ -83,16 +84,23 @@ class Job(Generic[T]):
         step = Step(self._output, set(self._output.open_writers))
         step.output.running.add(step)
         token = enclosing_steps.set((*enclosing_steps.get(), step))
+        cancellations = _count_cancellations()
         try:
             returned = function()
-            result = _writes.job_value(await returned if inspect.isawaitable(returned) else returned)
+            returned = await returned if inspect.isawaitable(returned) else returned
         finally:
             enclosing_steps.reset(token)
             step.output.running.discard(step)
+        # A function that swallows its cancellation returns half of its work.
+        if self.is_cancelled or _count_cancellations() > cancellations or time.monotonic() >= self._deadline:
+            raise asyncio.CancelledError
+        with rejecting_unstorable(f"the result of the step {name!r}"):
+            result = _writes.job_value(returned)
         value = decode(result.data, result.content_type, type)
         if (stored := await step.value_to_store(result)) is not None:
             request = v1.UpdateJobRequest(name=self._name(), attempt=self.attempt, step=name, result=stored)
-            await self._room().raw.update_job(request)
+            with rejecting_unstorable(f"the result of the step {name!r}"):
+                await self._room().raw.update_job(request)
         return value
 
     async def _repeat(self, append: v1.AppendToStreamRequest) -> None:
@@ -100,7 +108,9 @@ class Job(Generic[T]):
         if writer := self._output.open_writers.get(path):
             return await writer._push(append.data)
         ttl = append.ttl.ToTimedelta().total_seconds() if append.HasField("ttl") else None
-        async with self._room().stream(path, append.content_type).writer(self, resume=not append.restart, ttl=ttl) as out:
+        async with (
+            self._room().stream(path, append.content_type).writer(self, resume=not append.restart, ttl=ttl) as out
+        ):
             await out._push(append.data)
 
     def _is_in_step(self) -> bool:
@@ -111,13 +121,27 @@ class Job(Generic[T]):
         self._used_output = self._used_output or Output()
         return self._used_output
 
-    def _room(self) -> "Room":
+    def _room(self) -> Room:
         if self._place is None:
             raise RuntimeError("this job does not come from a worker")
         return self._place.room
 
     def _name(self) -> str:
         return f"{self._room().path}/jobs/{self.id}"
+
+
+@contextmanager
+def rejecting_unstorable(what: str) -> Generator[None]:
+    """Fails the job at once if a value cannot be stored. Further attempts would pay for the same failure."""
+    try:
+        yield
+    except (errors.WrongType, errors.TooLarge) as error:
+        raise errors.Reject(f"{what} cannot be stored: {error.message}") from error
+
+
+def _count_cancellations() -> int:
+    task = asyncio.current_task()
+    return task.cancelling() if task else 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +157,7 @@ class JobStatus:
 class JobHandle:
     """A job that was submitted. `Room.job` returns a handle for its id, also in another process."""
 
-    def __init__(self, room: "Room", id: str) -> None:
+    def __init__(self, room: Room, id: str) -> None:
         self.id = id
         self._raw = room.raw
         self._name = f"{room.path}/jobs/{id}"
@@ -153,7 +177,7 @@ class JobHandle:
     async def status(self) -> JobStatus:
         return _status((await self._raw.get_job(v1.GetJobRequest(name=self._name))).job)
 
-    async def watch(self) -> AsyncGenerator[JobStatus, None]:
+    async def watch(self) -> AsyncGenerator[JobStatus]:
         """Yields the status and its changes, until the job has ended."""
         async with aclosing(self._watch()) as jobs:
             async for job in jobs:
@@ -167,7 +191,7 @@ class JobHandle:
         """Cancels the job, or deletes its result."""
         await self._raw.delete_job(v1.DeleteJobRequest(name=self._name))
 
-    async def _watch(self) -> AsyncGenerator[v1.Job, None]:
+    async def _watch(self) -> AsyncGenerator[v1.Job]:
         async with aclosing(self._raw.watch_job(v1.WatchJobRequest(name=self._name))) as responses:
             async for response in responses:
                 for event in response.event_batch.events:

@@ -10,10 +10,11 @@ import inspect
 import math
 import os
 import random
+import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import aclosing, suppress
-from typing import Any, Generic, TypedDict
+from typing import Any, TypedDict
 
 from conclave import _loops, _sigterm, _tasks, _tracing, _webhooks, _writes, errors, v1
 from conclave._batches import is_refusal
@@ -23,6 +24,7 @@ from conclave._sources import Held, Source
 from conclave._status import shorten
 from conclave._values import T, adapter, decode, duration
 from conclave.jobs import Job as Job  # noqa: PLC0414
+from conclave.jobs import rejecting_unstorable
 from conclave.streams import WRITER_FAILED
 from conclave.transaction import Transaction
 
@@ -60,7 +62,7 @@ class WorkOptions(TypedDict, total=False):
     timeout: float
 
 
-class Worker(Generic[T]):
+class Worker[T = Any]:
     def __init__(
         self,
         queue: Source,
@@ -221,6 +223,9 @@ class Worker(Generic[T]):
             tx = Transaction()
             tx._is_in_step = job._is_in_step
             result = await self._call(job, tx, lease)
+            # The handler may have swallowed its cancellation.
+            if job.is_cancelled:
+                raise asyncio.CancelledError
             if output := job._used_output:
                 # Progress that the handler has not awaited comes before the job's end.
                 async with output.reporting:
@@ -229,9 +234,9 @@ class Worker(Generic[T]):
             if file:
                 _webhooks.delete(tx, file)
             if delivery.keeps_result and result is not None:
-                update = v1.UpdateJobRequest(
-                    name=f"jobs/{job.id}", attempt=job.attempt, result=_writes.job_value(result)
-                )
+                with rejecting_unstorable("the job's result"):
+                    value = _writes.job_value(result)
+                update = v1.UpdateJobRequest(name=f"jobs/{job.id}", attempt=job.attempt, result=value)
                 tx.writes.append(v1.CommitWrite(update_job=update))
             return tx
         except asyncio.CancelledError as error:
@@ -239,24 +244,24 @@ class Worker(Generic[T]):
                 raise
             return RuntimeError("the handler has awaited a cancelled task").with_traceback(error.__traceback__)
         except Exception as error:  # noqa: BLE001 - the error becomes the reason of the nack
-            return error
+            return _decisive(error)
         finally:
             self._handling.pop(lease, None)
             self._free_slots += 1
             self._start_jobs()
 
     async def _call(self, job: Job[T], tx: Transaction, lease: Lease) -> object:
-        deadline = self._timeout and self._loop.time() + self._timeout
+        job._deadline = time.monotonic() + (self._timeout or math.inf)
         watching = asyncio.create_task(self._watch(job, lease)) if job.delivery.keeps_result else None
         try:
-            async with asyncio.timeout_at(deadline):
+            async with asyncio.timeout(self._timeout):
                 result = self._handler(job, tx)
                 return await result if inspect.isawaitable(result) else result
         finally:
             if watching:
                 watching.cancel()
             # The handler may have blocked the loop, or swallowed its cancellation.
-            if deadline and self._loop.time() >= deadline and not job.is_cancelled:
+            if time.monotonic() >= job._deadline and not job.is_cancelled:
                 job.is_cancelled = True
                 raise TimeoutError(f"the handler has taken more than {self._timeout:g} seconds")
 
@@ -282,7 +287,8 @@ class Worker(Generic[T]):
         except errors.ConclaveError as error:
             if "delivery" in error.metadata or not is_refusal(error):
                 raise
-            await self._nack(place.path, delivery, error)
+            is_certain = isinstance(error, (errors.TooLarge, errors.FieldInvalid))
+            await self._nack(place.path, delivery, errors.Reject(str(error)) if is_certain else error)
 
     async def _nack(self, queue: str, delivery: v1.DeliveryId, error: Exception) -> None:
         reason = shorten(str(error) or type(error).__name__, MAX_REASON_BYTES)
@@ -320,3 +326,11 @@ class Worker(Generic[T]):
                 await self._raw.nack_deliveries(request)
 
         await asyncio.gather(*(release(queue, ids) for queue, ids in by_queue(held)))
+
+
+def _decisive(error: Exception) -> Exception:
+    """Returns the member of a group of exceptions that decides about the job, and gives its reason."""
+    if not isinstance(error, ExceptionGroup):
+        return error
+    group = error.subgroup(errors.Reject) or error.subgroup(errors.Retry) or error
+    return _decisive(group.exceptions[0])

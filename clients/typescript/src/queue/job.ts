@@ -2,8 +2,9 @@
 
 import { durationMs } from "@bufbuild/protobuf/wkt";
 
+import { Reject, messageOf } from "../errors.js";
 import type { AppendToStreamRequest } from "../generated/api.js";
-import { FieldInvalid } from "../generated/errors.js";
+import { FieldInvalid, TooLarge } from "../generated/errors.js";
 import type { Room } from "../room.js";
 import { WRITER_FAILED } from "../stream/writer.js";
 import type { Transaction } from "../transaction.js";
@@ -118,9 +119,18 @@ export class LeasedJob<T> implements Job<T> {
 
     async #run(step: string, work: () => unknown): Promise<Value> {
         this.signal.throwIfAborted();
-        const [result, stored] = await this.output.runStep(async () => jobValue((await work()) ?? null));
+        const what = `the result of the step "${step}"`;
+        const [result, stored] = await this.output.runStep(async () => {
+            const returned = await work();
+            // Some libraries end a stream without an error when its signal is aborted.
+            this.signal.throwIfAborted();
+            return resultValue(what, returned ?? null);
+        });
+        const request = { name: this.resource, attempt: this.attempt, step, result: stored };
         if (stored)
-            await this.#lease.place.raw.updateJob({ name: this.resource, attempt: this.attempt, step, result: stored });
+            await this.#lease.place.raw.updateJob(request).catch((error) => {
+                throw error instanceof TooLarge ? unstorable(what, error) : error;
+            });
         return result;
     }
 
@@ -140,8 +150,21 @@ export class LeasedJob<T> implements Job<T> {
         if (this.#lease.delivery.keepsResult && result !== undefined)
             tx.write({
                 case: "updateJob",
-                value: { name: this.resource, attempt: this.attempt, result: jobValue(result) },
+                value: { name: this.resource, attempt: this.attempt, result: resultValue("the job's result", result) },
             });
+    }
+}
+
+/** Fails the job at once, because further attempts would pay for the same failure. */
+export function unstorable(what: string, cause: unknown): Reject {
+    return new Reject(`${what} cannot be stored: ${messageOf(cause)}`, { cause });
+}
+
+function resultValue(what: string, value: unknown): Value {
+    try {
+        return jobValue(value);
+    } catch (error) {
+        throw unstorable(what, error);
     }
 }
 

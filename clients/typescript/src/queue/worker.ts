@@ -6,11 +6,12 @@
 
 import { Closed, JobCancelled, JobTimedOut, Reject, ignoring, messageOf } from "../errors.js";
 import { type Delivery, JobState } from "../generated/api.js";
+import { FieldInvalid, TooLarge } from "../generated/errors.js";
 import { inTrace } from "../trace.js";
 import { Transaction } from "../transaction.js";
 import { type Schema, check, decode, duration, randomId, requireInteger } from "../values.js";
 import { type Abortable, Condition, onAbort, sleep } from "../waiting.js";
-import { type Job, LeasedJob } from "./job.js";
+import { type Job, LeasedJob, unstorable } from "./job.js";
 import { type Lease, Leases } from "./leases.js";
 import type { Place, Source } from "./source.js";
 import { readWebhook, webhookFile } from "./webhooks.js";
@@ -181,8 +182,8 @@ export class Worker<T> {
             if (lease.lost) throw lease.lost;
             job.finish(tx, result);
             if (file) tx.files.delete(file.path);
-            if (tx.seal())
-                await tx.commit({ case: "ackDeliveries", value: { parent: place.path, deliveries: [lease.id] } });
+            const ack = { parent: place.path, deliveries: [lease.id] };
+            if (tx.seal()) await tx.commit({ case: "ackDeliveries", value: ack }).catch(rejectCertain);
             else await this.#leases.ack(lease);
             this.#leases.drop(lease);
         } catch (error) {
@@ -228,6 +229,10 @@ async function watchForCancellation(job: LeasedJob<unknown>, lease: Lease, signa
         if (kind?.case === "job" && kind.value.state === JobState.CANCELLED)
             lease.lose(new JobCancelled(`the job ${job.id} was cancelled`));
     }
+}
+
+function rejectCertain(error: unknown): never {
+    throw error instanceof TooLarge || error instanceof FieldInvalid ? unstorable("the job's writes", error) : error;
 }
 
 function rejectMisfit(cause: unknown): never {

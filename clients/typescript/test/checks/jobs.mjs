@@ -1,5 +1,5 @@
 import { ConditionFailed, FieldInvalid, StreamClosed, StreamFailed } from "conclave-client";
-import { JobCancelled, JobFailed, JobNotFound } from "conclave-client";
+import { JobCancelled, JobFailed, JobNotFound, JobTimedOut } from "conclave-client";
 
 import { all, equal, fails, next, range, until } from "./support.mjs";
 
@@ -86,6 +86,29 @@ export default {
         const { id } = await room.queue("jobs").submit(300_000);
         equal(textOf(await all(room.stream(id).follow({ job: id }))) === `a${"b".repeat(300_000)}`, true);
         await fails((await room.queue("jobs").submit("tx")).result(), JobFailed, /after the step/);
+    },
+
+    async "a step that returns after its attempt was aborted is not kept"({ room }) {
+        await room.queue("jobs").configure({ maxBackoffMs: 0 });
+        const outcomes = [];
+        const ask = async (job) => (job.attempt === 1 ? aborted(job).then(() => "half") : "whole");
+        const handler = (job) => (outcomes[job.attempt] = job.step("ask", () => ask(job)));
+        void room.queue("jobs").work(handler, { ...QUIET, timeoutMs: 1000 });
+        equal(await (await room.queue("jobs").submit(1)).result(), "whole");
+        await fails(outcomes[1], JobTimedOut);
+    },
+
+    async "a certain failure ends the job in its first attempt"({ room }) {
+        const attempts = [];
+        void room.queue("jobs").work(async (job, tx) => {
+            attempts.push(job.attempt);
+            if (job.data === "step") await job.step("fetch", () => "x".repeat(300_000));
+            if (job.data === "writes") for (const number of range(200)) tx.state.put(`key-${number}`, number);
+            return { large: "x".repeat(300_000), opaque: new Map([[1, 2]]) }[job.data];
+        }, QUIET);
+        for (const kind of ["step", "writes", "large", "opaque"])
+            await fails((await room.queue("jobs").submit(kind)).result(), JobFailed, /cannot be stored/);
+        equal(attempts, [1, 1, 1, 1]);
     },
 
     async "progress need not be awaited, and its last value counts"({ room }) {
