@@ -3,7 +3,7 @@
 Usage: CONCLAVE_MESH_KEY=KEY python3 check_schemas.py PROGRAM ADDRESS SCHEMAS
 
 PROGRAM is `conclave` or `conclave-mesh`, ADDRESS is the URL of a gateway, and KEY is the key of an account there.
-The script creates the meshwork `schema-check`. It needs Python 3.11 and the package `jsonschema`.
+The script creates the meshwork `schema-check`. It needs the package `jsonschema`.
 SCHEMAS is a folder with these files, which are not part of this repository. A missing file skips its checks.
 
 - claude-code-settings.json: https://www.schemastore.org/claude-code-settings.json

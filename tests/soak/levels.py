@@ -36,7 +36,7 @@ class Level:
     later: float
 
     @classmethod
-    def of(cls, resource: Resource, samples: Sequence[float]) -> "Level":
+    def of(cls, resource: Resource, samples: Sequence[float]) -> Level:
         """Takes at least two samples, from the time without kills and at equal intervals."""
         judged = samples[int(len(samples) * WARM_UP_SHARE) :]
         half = len(judged) // 2

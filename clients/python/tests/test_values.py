@@ -21,7 +21,7 @@ class Refund(BaseModel):
 
 class Basket(BaseModel, extra="forbid"):
     lines: dict[str, list[Order | Refund]] = Field({}, validation_alias="Lines")
-    earlier: "Basket | None" = None
+    earlier: Basket | None = None
 
     @computed_field
     def size(self) -> int:

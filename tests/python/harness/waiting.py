@@ -2,16 +2,13 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 # Limit of each wait, command and request, far above its normal duration.
 LIMIT_SECONDS = 60
 MAX_PAUSE_SECONDS = 0.25
 
 
-def until(what: str, check: Callable[[], T | None], seconds: float = LIMIT_SECONDS) -> T:
+def until[T](what: str, check: Callable[[], T | None], seconds: float = LIMIT_SECONDS) -> T:
     """Repeats `check` until it returns a true value, and returns that value."""
     deadline = time.monotonic() + seconds
     pause = 0.02

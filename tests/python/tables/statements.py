@@ -30,7 +30,12 @@ COLUMNS = {
 JOINED = {"orders": ["n", "id", "word"], "customers": ["id", "x"], "areas": ["word", "id", "price"]}
 JOINS = ["", "LEFT", "RIGHT", "FULL"]
 SPANS = ["1 day", "24 hours", "36 hours", "1 month", "30 days", "29 days", "-1 minute", "1 year", "0 seconds"]
-FRAMES = ["", "ROWS BETWEEN 1 PRECEDING AND 2 FOLLOWING", "ROWS 2 PRECEDING", "ROWS BETWEEN 1 FOLLOWING AND 2 FOLLOWING"]
+FRAMES = [
+    "",
+    "ROWS BETWEEN 1 PRECEDING AND 2 FOLLOWING",
+    "ROWS 2 PRECEDING",
+    "ROWS BETWEEN 1 FOLLOWING AND 2 FOLLOWING",
+]
 COMPARISONS = ["=", "<>", "<", "<=", ">", ">="]
 
 

@@ -5,26 +5,22 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from contextvars import Context
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from conclave.errors import ConclaveError
-
-W = TypeVar("W")
-R = TypeVar("R")
 
 #: A commit holds 512 KiB, of which the envelope needs a part.
 MAX_BATCH_BYTES = 480 << 10
 
 
 @dataclass(slots=True)
-class _Waiting(Generic[W, R]):
+class _Waiting[W, R]:
     write: W
     count: int
     size: int
     result: asyncio.Future[R]
 
 
-class Batches(Generic[W, R]):
+class Batches[W, R]:
     """Calls `send`, which applies all its writes or none. With one request in flight, writes keep their order."""
 
     def __init__(self, send: Callable[[list[W]], Awaitable[Sequence[R]]], max_count: int, max_requests: int) -> None:

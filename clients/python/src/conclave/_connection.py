@@ -13,7 +13,7 @@ import random
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import aclosing
-from typing import Any, TypeVar
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from google.protobuf.message import Message
@@ -24,7 +24,6 @@ from conclave._transport.base import Metadata, Options, Stream, Target, Transpor
 from conclave._transport.links import Links
 from conclave.v1 import options_pb2
 
-R = TypeVar("R", bound=Message)
 Closer = Callable[[], Awaitable[None]]
 log = logging.getLogger("conclave")
 
@@ -77,7 +76,7 @@ class Connection:
             if result is not None:
                 raise result
 
-    async def call(self, method: str, request: Any, response: type[R]) -> R:
+    async def call[R: Message](self, method: str, request: Any, response: type[R]) -> R:
         """Makes a unary call. A write takes effect once, or fails with `OutcomeUnknown`."""
         path, rules = _describe(method)
         is_read = rules.effect == _Rules.EFFECT_READ or rules.repeat == _Rules.REPEAT_SAFE or _is_query(request)
@@ -112,10 +111,10 @@ class Connection:
                     raise errors.OutcomeUnknown(f"{method} may have taken effect: {error.message}") from error
                 raise
 
-    def stream(self, method: str, request: Message, response: type[R]) -> AsyncGenerator[R, None]:
+    def stream[R: Message](self, method: str, request: Message, response: type[R]) -> AsyncGenerator[R]:
         return self.follow(method, copy.deepcopy(request), response)
 
-    async def follow(self, method: str, request: Any, response: type[R]) -> AsyncGenerator[R, None]:
+    async def follow[R: Message](self, method: str, request: Any, response: type[R]) -> AsyncGenerator[R]:
         """Yields a stream's responses across outages of any length, and keeps the position in `request`."""
         path, rules = _describe(method)
         attempts = Attempts(self, math.inf)
@@ -138,7 +137,9 @@ class Connection:
                 if not rules.resume or not await attempts.wait(error):
                     raise
 
-    async def exchange(self, method: str, frames: AsyncIterator[Message], response: type[R]) -> AsyncGenerator[R, None]:
+    async def exchange[R: Message](
+        self, method: str, frames: AsyncIterator[Message], response: type[R]
+    ) -> AsyncGenerator[R]:
         """Runs one stream in both directions, without retries."""
         call = await Attempts(self, 0).open(_describe(method)[0], None)
 
@@ -223,7 +224,7 @@ class Attempts:
                 return self._limit if error.is_transient else 0
 
 
-async def _read(call: Stream) -> AsyncGenerator[bytes, None]:
+async def _read(call: Stream) -> AsyncGenerator[bytes]:
     try:
         while (data := await call.read()) is not None:
             yield data

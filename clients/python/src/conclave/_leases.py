@@ -8,15 +8,12 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TypeVar
 
 from conclave import _loops, errors, v1
 from conclave._connection import log
 from conclave._generated.raw import Raw
 from conclave._sources import Held, Place
 from conclave._values import duration
-
-E = TypeVar("E")
 
 MAX_BATCH_ITEMS = 128
 MIN_LEASE_SECONDS = 1.0
@@ -143,7 +140,7 @@ class Leases:
         request = v1.ExtendLeasesRequest(parent=queue, deliveries=ids, lease=duration(seconds))
         try:
             response = await self._raw.extend_leases(request)
-        except (errors.RoomNotFound, errors.QueueNotFound):
+        except errors.RoomNotFound, errors.QueueNotFound:
             for lease in leases:
                 self._report_loss(lease)
             return
@@ -163,7 +160,7 @@ class Leases:
         self._loop.call_soon_threadsafe(self.lose, lease)
 
 
-def by_queue(pairs: Iterable[tuple[str, E]]) -> Iterator[tuple[str, list[E]]]:
+def by_queue[E](pairs: Iterable[tuple[str, E]]) -> Iterator[tuple[str, list[E]]]:
     """Yields batches that each fit one request."""
     queues: dict[str, list[E]] = {}
     for queue, element in pairs:

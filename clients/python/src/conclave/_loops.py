@@ -8,10 +8,8 @@ import sys
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from weakref import WeakSet
-
-R = TypeVar("R")
 
 WAKE_SECONDS = 0.1
 
@@ -96,7 +94,7 @@ def for_renewals() -> asyncio.AbstractEventLoop:
     return asyncio.get_running_loop() if BLOCKING.is_current() else RENEWALS.loop()
 
 
-def start_renewals(coroutine: Coroutine[Any, Any, R]) -> Future[R]:
+def start_renewals[R](coroutine: Coroutine[Any, Any, R]) -> Future[R]:
     return asyncio.run_coroutine_threadsafe(coroutine, for_renewals())
 
 
@@ -117,7 +115,7 @@ def is_alive(loop: asyncio.AbstractEventLoop) -> bool:
     return loop in _of_this_process and loop.is_running()
 
 
-async def awaiting(awaitable: Awaitable[R]) -> R:
+async def awaiting[R](awaitable: Awaitable[R]) -> R:
     return await awaitable
 
 

@@ -7,12 +7,9 @@ A step that cannot keep them is not stored, and runs again.
 import asyncio
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from conclave import v1
-
-if TYPE_CHECKING:
-    from conclave.streams import Writer
+lazy from conclave.streams import Writer
 
 #: The type of a step's value that has appends: a `CommitRequest` with them, and last an `update_job` with the result.
 STEP_WITH_APPENDS = "application/vnd.conclave.step+protobuf"
@@ -22,8 +19,8 @@ MAX_STEP_BYTES = 256 << 10
 @dataclass(slots=True, eq=False)
 class Output:
     step_names: set[str] = field(default_factory=set)
-    running: set["Step"] = field(default_factory=set)
-    open_writers: dict[str, "Writer"] = field(default_factory=dict)
+    running: set[Step] = field(default_factory=set)
+    open_writers: dict[str, Writer] = field(default_factory=dict)
     #: Streams that a writer has finished. Further writers continue them.
     written: set[str] = field(default_factory=set)
     #: Streams whose writers have failed. They must not become complete with the job.
@@ -31,7 +28,7 @@ class Output:
     newest_progress: v1.JobValue | None = None
     reporting: asyncio.Lock = field(default_factory=asyncio.Lock)
 
-    def enclosing(self) -> list["Step"]:
+    def enclosing(self) -> list[Step]:
         return [step for step in enclosing_steps.get() if step in self.running]
 
 

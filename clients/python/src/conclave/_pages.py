@@ -1,7 +1,7 @@
 """Reads all pages of a list."""
 
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 MAX_PAGE_SIZE = 1000
 
@@ -14,11 +14,7 @@ class _Page(Protocol):
     next_page_token: str
 
 
-Q = TypeVar("Q", bound=_Request)
-P = TypeVar("P", bound=_Page)
-
-
-async def pages(method: Callable[[Q], Awaitable[P]], request: Q) -> AsyncGenerator[P, None]:
+async def pages[Q: _Request, P: _Page](method: Callable[[Q], Awaitable[P]], request: Q) -> AsyncGenerator[P]:
     while True:
         page = await method(request)
         yield page

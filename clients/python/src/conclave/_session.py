@@ -76,7 +76,7 @@ class Session:
         self._send(frame)
         return reply
 
-    async def listen(self) -> AsyncGenerator[v1.Event, None]:
+    async def listen(self) -> AsyncGenerator[v1.Event]:
         number = next(self._subscriptions)
         self._listeners[number] = asyncio.Queue()
         unread = self._listeners[number]

@@ -2,15 +2,13 @@
 
 import functools
 from collections.abc import AsyncGenerator, Callable
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from conclave import v1
 from conclave._batches import Batches
 from conclave._generated.raw import Raw
 from conclave.transaction import Transaction
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 #: A commit has 128 writes, and one of them is the ack.
 MAX_JOB_WRITES = 127
@@ -24,7 +22,7 @@ Held = tuple[str, v1.DeliveryId]
 class Place:
     """A queue in one life of its room."""
 
-    def __init__(self, raw: Raw, room: str, uid: str, queue: str, open_room: Callable[[], "Room"]) -> None:
+    def __init__(self, raw: Raw, room: str, uid: str, queue: str, open_room: Callable[[], Room]) -> None:
         self.path = f"{room}/queues/{queue}"
         self.key_prefix = f"{uid}/{queue}/"
         self.commit = functools.partial(_commit, raw, room, self.path)
@@ -34,7 +32,7 @@ class Place:
         self._open_room = open_room
 
     @property
-    def room(self) -> "Room":
+    def room(self) -> Room:
         self.opened = self.opened or self._open_room()
         return self.opened
 
@@ -46,7 +44,7 @@ class Source(Protocol):
 
     def _consume(
         self, consumer: str, window: int, lease: float | None
-    ) -> AsyncGenerator[list[tuple[Place, v1.Delivery]], None]: ...
+    ) -> AsyncGenerator[list[tuple[Place, v1.Delivery]]]: ...
 
     async def _list_held(self, consumer: str) -> list[Held]:
         """Asks for all deliveries of a consumer, including those that it has not read."""

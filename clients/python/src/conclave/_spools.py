@@ -3,19 +3,16 @@
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from conclave import errors, v1
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 #: A spool also expires, so an outage need not hold up its reader.
 DISCARD_SECONDS = 2.0
 CHUNK_BYTES = 1 << 20
 
 
-async def upload(room: "Room", data: bytes) -> str:
+async def upload(room: Room, data: bytes) -> str:
     spool = ""
     for index, start in enumerate(range(0, len(data) or 1, CHUNK_BYTES)):
         chunk = data[start : start + CHUNK_BYTES]
@@ -24,7 +21,7 @@ async def upload(room: "Room", data: bytes) -> str:
     return spool
 
 
-async def parts(room: "Room", rows: v1.TableData) -> AsyncGenerator[bytes, None]:
+async def parts(room: Room, rows: v1.TableData) -> AsyncGenerator[bytes]:
     """Yields the parts of a table's result, and then frees its spool."""
     request = v1.ReadSpoolRequest(parent=room.path, spool=rows.spool)
     unread = bytearray(rows.data)
@@ -43,7 +40,7 @@ async def parts(room: "Room", rows: v1.TableData) -> AsyncGenerator[bytes, None]
         await discard(room, rows.spool)
 
 
-async def discard(room: "Room", spool: str) -> None:
+async def discard(room: Room, spool: str) -> None:
     if spool:
         with suppress(errors.ConclaveError, TimeoutError):
             async with asyncio.timeout(DISCARD_SECONDS):

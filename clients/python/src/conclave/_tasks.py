@@ -4,16 +4,14 @@ import asyncio
 import contextvars
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterable
 from concurrent.futures import Executor, Future
-from typing import Any, TypeVar
+from typing import Any
 
 from conclave import _loops
-
-T = TypeVar("T")
 
 _cleanups: set[asyncio.Task[Any]] = set()
 
 
-def clean_up(coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+def clean_up[T](coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
     """Starts short work that goes on if its caller is cancelled."""
     task = asyncio.create_task(coroutine)
     _cleanups.add(task)
@@ -28,7 +26,7 @@ async def cancel(*tasks: asyncio.Future[Any]) -> None:
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
-def in_thread(threads: Executor | None, function: Callable[[], T]) -> asyncio.Future[T]:
+def in_thread[T](threads: Executor | None, function: Callable[[], T]) -> asyncio.Future[T]:
     def run() -> T:
         try:
             return function()
@@ -40,7 +38,7 @@ def in_thread(threads: Executor | None, function: Callable[[], T]) -> asyncio.Fu
     return asyncio.get_running_loop().run_in_executor(threads, contextvars.copy_context().run, run)
 
 
-async def iterate(source: Iterable[T] | AsyncIterable[T], threads: Executor | None = None) -> AsyncGenerator[T, None]:
+async def iterate[T](source: Iterable[T] | AsyncIterable[T], threads: Executor | None = None) -> AsyncGenerator[T]:
     """Yields the elements of either kind of iterable without blocking the event loop."""
     if isinstance(source, AsyncIterable):
         async for element in source:
@@ -52,7 +50,7 @@ async def iterate(source: Iterable[T] | AsyncIterable[T], threads: Executor | No
 
 
 class _Greenlets(Executor):
-    def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+    def submit[T](self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         future: Future[T] = Future()
 
         def run() -> None:

@@ -7,17 +7,14 @@ import sys
 from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass, fields, is_dataclass
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, TypeVar, cast
 
 import pydantic_core
 from google.protobuf.duration_pb2 import Duration
-from typing_extensions import TypeVar
+lazy from pydantic import TypeAdapter
 
 from conclave._shapes import Shape
 from conclave.errors import WrongType
-
-if TYPE_CHECKING:
-    from pydantic import TypeAdapter
 
 T = TypeVar("T", default=Any)
 JSON = "application/json"
@@ -182,10 +179,7 @@ def _shape(kind: Any) -> Shape:
 
 
 @functools.lru_cache(MAX_CACHED_TYPES)
-def adapter(kind: Any) -> "TypeAdapter[Any]":
-    # Programs without typed values are spared this slow import.
-    from pydantic import TypeAdapter
-
+def adapter(kind: Any) -> TypeAdapter[Any]:
     return TypeAdapter(kind)
 
 

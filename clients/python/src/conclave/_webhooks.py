@@ -2,13 +2,10 @@
 
 import json
 import re
-from typing import TYPE_CHECKING
 
 from conclave import v1
 from conclave.transaction import Transaction
-
-if TYPE_CHECKING:
-    from conclave._sources import Place
+lazy from conclave._sources import Place
 
 #: Any sender can set a header, so only the paths that gateways make up are read and deleted.
 _PATH = re.compile(r"\.webhooks/[0-9a-f-]{36}")
@@ -20,7 +17,7 @@ def file_of(delivery: v1.Delivery) -> str | None:
     return path if _PATH.fullmatch(path) and f'"file":"{path}"'.encode() in delivery.body[:1024] else None
 
 
-async def read(place: "Place", delivery: v1.Delivery, path: str) -> tuple[bytes, str]:
+async def read(place: Place, delivery: v1.Delivery, path: str) -> tuple[bytes, str]:
     """Returns the body and its media type."""
     return await place.room.files.read(path), json.loads(delivery.body)["content_type"]
 

@@ -19,7 +19,7 @@ from conclave.room import Room
 DEFAULT_ADDRESS = "http://127.0.0.1:7080"
 
 
-def connect(address: str | None = None, token: Token | None = None, **options: Unpack[Options]) -> "Client":
+def connect(address: str | None = None, token: Token | None = None, **options: Unpack[Options]) -> Client:
     """Returns a client, to be used with `async with` or `await`. Both check the address and the token.
 
     The defaults are CONCLAVE_ADDRESS and CONCLAVE_TOKEN. If `token` is a function, the client calls it again before
@@ -54,7 +54,7 @@ class Client:
 
     async def rooms(
         self, prefix: str = "", *, on_unreachable: Callable[[str], object] | None = None
-    ) -> AsyncGenerator[v1.Room, None]:
+    ) -> AsyncGenerator[v1.Room]:
         """Lists the rooms whose names start with `prefix`, or those of a group such as `Org:42/`.
 
         A shard that is down fails the listing. With `on_unreachable`, that function gets its name instead.

@@ -3,12 +3,10 @@
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import KW_ONLY, dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from conclave import _spools, errors, v1
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 Value = int | float | str | bytes | None
 #: A sequence for `?`, or a mapping for `:name`.
@@ -40,11 +38,11 @@ class SqlResult:
 class Database:
     """A handle from `Room.database`. Each call is one transaction."""
 
-    def __init__(self, room: "Room", name: str) -> None:
+    def __init__(self, room: Room, name: str) -> None:
         self._room = room
         self._path = f"{room.path}/databases/{name}"
 
-    async def query(self, sql: str, parameters: Parameters = ()) -> AsyncGenerator[Row, None]:
+    async def query(self, sql: str, parameters: Parameters = ()) -> AsyncGenerator[Row]:
         """Yields the rows of a statement that only reads, page by page. Later writes do not affect them."""
         statement = _encode_statement(Statement(sql, parameters))
         request = v1.ExecuteSqlRequest(name=self._path, statements=[statement], read_only=True)
@@ -90,7 +88,7 @@ class Database:
             with suppress(errors.RecordExists):
                 await self._room.raw.create_database(v1.CreateDatabaseRequest(name=self._path))
 
-    async def _rows(self, result: v1.SqlResult) -> AsyncGenerator[Row, None]:
+    async def _rows(self, result: v1.SqlResult) -> AsyncGenerator[Row]:
         names = _distinct([column.name for column in result.columns])
         request = v1.ReadSqlRowsRequest(name=self._path, spool=result.spool)
         page = v1.ReadSqlRowsResponse(rows=result.rows, more=bool(result.spool))

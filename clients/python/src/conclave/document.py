@@ -4,7 +4,7 @@ import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, suppress
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 from conclave import _tasks, errors, v1
 from conclave._connection import MAX_PAUSE_SECONDS
@@ -14,8 +14,7 @@ try:
 except ImportError as error:
     raise ImportError("live documents need pycrdt: install conclave-client[documents]") from error
 
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 MAX_MERGED_BYTES = 512 << 10
 MAX_MERGED_UPDATES = 256
@@ -26,7 +25,7 @@ RENAME_SECONDS = 5.0
 class Document:
     """A live copy. Edits of `doc` are sent in the background, and wait in memory during an outage."""
 
-    def __init__(self, room: "Room", request: v1.OpenDocumentRequest) -> None:
+    def __init__(self, room: Room, request: v1.OpenDocumentRequest) -> None:
         self.doc: pycrdt.Doc[Any] = pycrdt.Doc()
         self._room = room
         self._request = request
@@ -40,7 +39,7 @@ class Document:
         room._connection.closers.add(self.close)
 
     @classmethod
-    async def open(cls, room: "Room", path: str, *, create: bool) -> Self:
+    async def open(cls, room: Room, path: str, *, create: bool) -> Self:
         document = cls(room, v1.OpenDocumentRequest(name=f"{room.path}/documents/{path}", create=create))
         try:
             await document._until(lambda: document._is_live)
@@ -54,7 +53,7 @@ class Document:
         count = self._edit_count
         await self._until(lambda: self._saved_count >= count)
 
-    async def changes(self) -> AsyncGenerator[None, None]:
+    async def changes(self) -> AsyncGenerator[None]:
         """Yields now, and whenever `doc` has changed since."""
         seen = -1
 

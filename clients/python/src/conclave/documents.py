@@ -2,14 +2,12 @@
 
 import json
 from collections.abc import AsyncGenerator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from conclave import v1
 from conclave._pages import pages
 from conclave._values import encode
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 PAGE_BYTES = 2 << 20
 
@@ -17,7 +15,7 @@ PAGE_BYTES = 2 << 20
 class Documents:
     """Each change merges with concurrent edits. For a live copy, use `Room.document`."""
 
-    def __init__(self, room: "Room") -> None:
+    def __init__(self, room: Room) -> None:
         self._room = room
         self._prefix = f"{room.path}/documents/"
 
@@ -37,7 +35,7 @@ class Documents:
         request = v1.PatchDocumentRequest(name=self._prefix + path, patch=encode(operations)[0].decode())
         return (await self._room.raw.patch_document(request)).revision
 
-    async def list(self) -> AsyncGenerator[v1.Document, None]:
+    async def list(self) -> AsyncGenerator[v1.Document]:
         """Lists the documents by path."""
         async for page in pages(self._room.raw.list_documents, v1.ListDocumentsRequest(parent=self._room.path)):
             for document in page.documents:

@@ -4,16 +4,14 @@ import functools
 import hashlib
 from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Mapping
 from contextlib import aclosing
-from typing import TYPE_CHECKING, TypedDict, Unpack
+from typing import TypedDict, Unpack
 
 from conclave import _status, _tasks, errors, v1
 from conclave._pages import MAX_PAGE_SIZE, pages
 from conclave._values import duration
 from conclave._writes import file_condition
 from conclave.upload import Upload
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 MAX_READ_BYTES = 2 << 20
 
@@ -33,7 +31,7 @@ class WriteOptions(TypedDict, total=False):
 class Files:
     """Bytes by path. A folder exists as long as it has a file."""
 
-    def __init__(self, room: "Room") -> None:
+    def __init__(self, room: Room) -> None:
         self._room = room
         self._prefix = f"{room.path}/files/"
 
@@ -68,7 +66,7 @@ class Files:
 
     async def stream(
         self, path: str, start: int = 0, end: int | None = None, *, etag: str = ""
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yields the content of one version in chunks. Checks the hash after the last chunk of a whole file."""
         request = v1.ReadFileRequest(name=self._prefix + path, offset=start, etag=etag)
         digest = hashlib.sha256()
@@ -93,14 +91,14 @@ class Files:
         except errors.FileNotFound:
             return None
 
-    async def list(self, prefix: str = "") -> AsyncGenerator[v1.File, None]:
+    async def list(self, prefix: str = "") -> AsyncGenerator[v1.File]:
         """Lists the files whose paths start with `prefix`, at any depth."""
         request = v1.ListFilesRequest(parent=self._room.path, prefix=prefix, page_size=MAX_PAGE_SIZE)
         async for page in pages(self._room.raw.list_files, request):
             for file in page.files:
                 yield file
 
-    async def folder(self, path: str = "") -> AsyncGenerator[v1.File | str, None]:
+    async def folder(self, path: str = "") -> AsyncGenerator[v1.File | str]:
         """Lists the files directly in a folder, and the paths of its subfolders."""
         prefix = f"{path.rstrip('/')}/".lstrip("/")
         request = v1.ListFilesRequest(parent=self._room.path, prefix=prefix, delimiter="/", page_size=MAX_PAGE_SIZE)
@@ -120,7 +118,7 @@ class Files:
         request = v1.DeleteFileRequest(name=self._prefix + path, condition=file_condition(if_revision))
         return (await self._room.raw.delete_file(request)).deleted
 
-    async def watch(self, prefix: str = "", *, after: int | None = None) -> AsyncGenerator[v1.Event, None]:
+    async def watch(self, prefix: str = "", *, after: int | None = None) -> AsyncGenerator[v1.Event]:
         """Yields an event with `file_change` for each change after a revision, or from now. Raises `HistoryGap`."""
         if after is None:
             after = (await self._room.raw.describe_files(v1.DescribeFilesRequest(parent=self._room.path))).revision

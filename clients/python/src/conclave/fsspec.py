@@ -186,7 +186,7 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
         with self._at(path) as (room, inner):
             return room.files.url(inner, ttl=expiration)
 
-    def _open(self, path: str, mode: str = "rb", **options: Any) -> "ConclaveFile":
+    def _open(self, path: str, mode: str = "rb", **options: Any) -> ConclaveFile:
         if mode == "xb" and self.exists(path):
             raise FileExistsError(errno.EEXIST, "the file exists", path)
         file = ConclaveFile(self, path, mode, **options)
@@ -244,7 +244,7 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
         return [(details["name"], details) for details in found.values()]
 
     @contextmanager
-    def _at(self, path: str) -> Generator[tuple[blocking.Room, str], None, None]:
+    def _at(self, path: str) -> Generator[tuple[blocking.Room, str]]:
         """Splits a path into its room and the rest, and turns the block's errors into `OSError`."""
         name, _, inner = self._strip_protocol(path).lstrip("/").partition("/")
         try:
@@ -295,7 +295,7 @@ class ConclaveFile(AbstractBufferedFile):  # type: ignore[misc]
             self.commit()
 
     @contextmanager
-    def _aborting(self) -> Generator[tuple[blocking.Room, str], None, None]:
+    def _aborting(self) -> Generator[tuple[blocking.Room, str]]:
         try:
             with self.fs._at(self.path) as place:
                 yield place

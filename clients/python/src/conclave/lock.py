@@ -4,13 +4,11 @@ import asyncio
 import time
 from concurrent.futures import Future
 from contextlib import aclosing, suppress
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 from conclave import _loops, _tasks, errors, v1
 from conclave._connection import log
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 DEFAULT_TTL_SECONDS = 30.0
 RENEWALS_PER_TTL = 3
@@ -21,7 +19,7 @@ UNDO_SECONDS = 1.0
 class Lock:
     """Waits for the lock and renews it. If it is lost, the block is cancelled and raises `LockLost`. Not reentrant."""
 
-    def __init__(self, room: "Room", name: str, ttl: float, wait: float | None) -> None:
+    def __init__(self, room: Room, name: str, ttl: float, wait: float | None) -> None:
         self.name = name
         #: Grows with each new holder. A resource outside the room can refuse tokens below the highest it has seen.
         self.token = 0
@@ -84,7 +82,7 @@ class Lock:
             self._deadline = start + self._ttl
             if time.monotonic() - start > self._ttl / RENEWALS_PER_TTL:
                 await self._renew()
-        except (errors.ConditionFailed, errors.LockLost):
+        except errors.ConditionFailed, errors.LockLost:
             return False
         return True
 

@@ -4,13 +4,11 @@ import json
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from conclave import errors, v1
 from conclave._pages import pages
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 Record = dict[str, Any]
 
@@ -27,7 +25,7 @@ class Recalled:
 class Memory:
     """Each call is one transaction. A `datetime` without a zone is local time."""
 
-    def __init__(self, room: "Room", name: str) -> None:
+    def __init__(self, room: Room, name: str) -> None:
         self._raw = room.raw
         self._path = f"{room.path}/memories/{name}"
 
@@ -83,14 +81,14 @@ class Memory:
         request = v1.UpsertMemoryRecordsRequest(name=self._path, dataset=dataset, records_json=text, replace=replace)
         return (await self._raw.upsert_memory_records(request)).record_count
 
-    async def records(self, dataset: str = "Entity") -> AsyncGenerator[Record, None]:
+    async def records(self, dataset: str = "Entity") -> AsyncGenerator[Record]:
         """Lists the records of a dataset, oldest first."""
         request = v1.ListMemoryRecordsRequest(name=self._path, dataset=dataset)
         async for page in pages(self._raw.list_memory_records, request):
             for record in page.records_json:
                 yield json.loads(record)
 
-    async def sources(self, prefix: str = "") -> AsyncGenerator[str, None]:
+    async def sources(self, prefix: str = "") -> AsyncGenerator[str]:
         """Lists the conversations and documents by name."""
         request = v1.ListMemorySourcesRequest(name=self._path, prefix=prefix)
         async for page in pages(self._raw.list_memory_sources, request):

@@ -4,14 +4,12 @@ from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from conclave import _status, _writes, v1
 from conclave._pages import MAX_PAGE_SIZE, pages
 from conclave._values import decode
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +26,7 @@ class Message:
 class Messages:
     """`post`, `follow` and `last` use the room's log. `send` and `listen` store nothing."""
 
-    def __init__(self, room: "Room") -> None:
+    def __init__(self, room: Room) -> None:
         self._room = room
 
     async def post(self, value: object, *, type: str = "", headers: Mapping[str, str] | None = None) -> int:
@@ -36,7 +34,7 @@ class Messages:
         request = v1.PostMessageRequest(parent=self._room.path, message=_writes.message(value, type, headers))
         return (await self._room.raw.post_message(request)).revision
 
-    async def follow(self, *, after: int | None = None) -> AsyncGenerator[Message, None]:
+    async def follow(self, *, after: int | None = None) -> AsyncGenerator[Message]:
         """Yields the messages after a revision, or from the oldest stored one, each once and in order.
 
         Raises `HistoryGap` if the room has deleted messages that the reader has not seen.
@@ -71,7 +69,7 @@ class Messages:
         )
         return (await self._room._session().ask(v1.ClientFrame(send_ephemeral=request))).send_ephemeral.receiver_count
 
-    async def listen(self) -> AsyncGenerator[Message, None]:
+    async def listen(self) -> AsyncGenerator[Message]:
         """Yields ephemeral messages; join first to get addressed ones. Raises `HistoryGap` if the reader is too slow."""
         async with aclosing(self._room._session().listen()) as events:
             async for event in events:

@@ -4,7 +4,7 @@ import asyncio
 import functools
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
-from typing import Generic, Unpack
+from typing import Any, Unpack
 from weakref import WeakValueDictionary
 
 from conclave import _sigterm, errors, v1
@@ -18,7 +18,7 @@ from conclave.room import Room
 from conclave.worker import Handler, Worker, WorkOptions
 
 
-class Pool(Generic[T]):
+class Pool[T = Any]:
     """A handle from `Client.queue`."""
 
     def __init__(self, connection: Connection, name: str, type: type[T] | None, rooms: str) -> None:
@@ -48,7 +48,7 @@ class Pool(Generic[T]):
 
     async def _consume(
         self, consumer: str, window: int, lease: float | None
-    ) -> AsyncGenerator[list[tuple[Place, v1.Delivery]], None]:
+    ) -> AsyncGenerator[list[tuple[Place, v1.Delivery]]]:
         places: WeakValueDictionary[str, Place] = WeakValueDictionary()
 
         def place(of: v1.PoolDelivery) -> Place:

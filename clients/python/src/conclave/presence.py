@@ -2,20 +2,17 @@
 
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing, suppress
-from typing import TYPE_CHECKING
 
 from conclave import errors, v1
 from conclave._pages import pages
 from conclave._values import duration
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 
 class Presence:
     """Each `Room` handle can be one participant."""
 
-    def __init__(self, room: "Room") -> None:
+    def __init__(self, room: Room) -> None:
         self._room = room
         self._path = ""
 
@@ -57,7 +54,7 @@ class Presence:
         listed = pages(self._room.raw.list_participants, v1.ListParticipantsRequest(parent=self._room.path))
         return {self._name(person.name): person async for page in listed for person in page.participants}
 
-    async def watch(self) -> AsyncGenerator[dict[str, v1.Participant], None]:
+    async def watch(self) -> AsyncGenerator[dict[str, v1.Participant]]:
         """Yields the participants by name: now, and after each change."""
         people: dict[str, v1.Participant] = {}
         request = v1.WatchParticipantsRequest(parent=self._room.path)

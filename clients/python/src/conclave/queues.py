@@ -5,7 +5,7 @@ import functools
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import aclosing
 from itertools import count, islice
-from typing import TYPE_CHECKING, Generic, Unpack
+from typing import Any, Unpack
 
 from conclave import _sigterm, _writes, errors, v1
 from conclave._batches import Batches
@@ -16,17 +16,15 @@ from conclave._sources import Held, Place
 from conclave._values import T, duration
 from conclave.jobs import Job, JobHandle
 from conclave.worker import Handler, Worker, WorkOptions
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 KEEP_RESULT_SECONDS = 86_400
 
 
-class Queue(Generic[T]):
+class Queue[T = Any]:
     """A queue whose items have the type `T`."""
 
-    def __init__(self, room: "Room", name: str, type: type[T] | None) -> None:
+    def __init__(self, room: Room, name: str, type: type[T] | None) -> None:
         self.name = name
         #: `rooms/ROOM/queues/NAME`, for requests of `raw`.
         self.path = f"{room.path}/queues/{name}"
@@ -77,13 +75,13 @@ class Queue(Generic[T]):
         """Returns the queue's sizes, totals and settings."""
         return (await self._room.raw.get_queue(v1.GetQueueRequest(name=self.path))).queue
 
-    async def items(self, state: v1.ItemState = v1.ItemState.ITEM_STATE_READY) -> AsyncGenerator[v1.QueueItem, None]:
+    async def items(self, state: v1.ItemState = v1.ItemState.ITEM_STATE_READY) -> AsyncGenerator[v1.QueueItem]:
         """Lists items without receiving them."""
         async for page in pages(self._room.raw.list_items, v1.ListItemsRequest(parent=self.path, state=state)):
             for item in page.items:
                 yield item
 
-    async def jobs(self) -> AsyncGenerator[v1.Job, None]:
+    async def jobs(self) -> AsyncGenerator[v1.Job]:
         """Lists the submitted jobs, until their results expire."""
         async for page in pages(self._raw.list_jobs, v1.ListJobsRequest(parent=self.path)):
             for job in page.jobs:
@@ -109,7 +107,7 @@ class Queue(Generic[T]):
 
     async def _consume(
         self, consumer: str, window: int, lease: float | None
-    ) -> AsyncGenerator[list[tuple[Place, v1.Delivery]], None]:
+    ) -> AsyncGenerator[list[tuple[Place, v1.Delivery]]]:
         place = Place(self._raw, self._room.path, await self._room.uid(), self.name, lambda: self._room)
         request = v1.ConsumeItemsRequest(parent=self.path, consumer=consumer, window=window, lease=duration(lease))
         async with aclosing(self._raw.consume_items(request)) as responses:

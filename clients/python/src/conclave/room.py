@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
 from conclave import _loops, _tasks, errors, v1
@@ -29,9 +28,7 @@ from conclave.streams import Stream
 from conclave.tables import Tables
 from conclave.tools import Tools
 from conclave.transaction import Transaction
-
-if TYPE_CHECKING:
-    from conclave.document import Document
+lazy from conclave.document import Document
 
 
 class Room:
@@ -60,7 +57,7 @@ class Room:
         """Returns a queue, which is created on first use. Workers check its items against `type`."""
         return Queue(self, name, type)
 
-    async def queues(self) -> AsyncGenerator[v1.Queue, None]:
+    async def queues(self) -> AsyncGenerator[v1.Queue]:
         """Lists the queues with their sizes."""
         async for page in pages(self.raw.list_queues, v1.ListQueuesRequest(parent=self.path)):
             for queue in page.queues:
@@ -74,7 +71,7 @@ class Room:
         """Returns a stream. Writers append any values to one of `application/json`, and else text or bytes."""
         return Stream(self, path, content_type)
 
-    async def streams(self, prefix: str = "") -> AsyncGenerator[v1.Stream, None]:
+    async def streams(self, prefix: str = "") -> AsyncGenerator[v1.Stream]:
         """Lists the streams with their states and offsets."""
         async for page in pages(self.raw.list_streams, v1.ListStreamsRequest(parent=self.path, prefix=prefix)):
             for stream in page.streams:
@@ -85,7 +82,7 @@ class Room:
         return Lock(self, name, ttl, wait)
 
     @asynccontextmanager
-    async def transaction(self) -> AsyncGenerator[Transaction, None]:
+    async def transaction(self) -> AsyncGenerator[Transaction]:
         """Collects writes, and commits them when the block ends without an exception."""
         tx = Transaction()
         yield tx
@@ -102,10 +99,8 @@ class Room:
                 raise errors.LockLost(f"the lock {lock!r} was lost, so nothing was written") from error
             raise
 
-    async def document(self, path: str, *, create: bool = True) -> "Document":
+    async def document(self, path: str, *, create: bool = True) -> Document:
         """Opens a live copy of a Yjs document. Needs the extra `documents`."""
-        from conclave.document import Document
-
         return await Document.open(self, path, create=create)
 
     async def database(self, name: str, *, create: bool = False) -> Database:
@@ -114,7 +109,7 @@ class Room:
         await database._open(create=create)
         return database
 
-    async def databases(self, prefix: str = "") -> AsyncGenerator[v1.Database, None]:
+    async def databases(self, prefix: str = "") -> AsyncGenerator[v1.Database]:
         """Lists the databases with their sizes."""
         async for page in pages(self.raw.list_databases, v1.ListDatabasesRequest(parent=self.path, prefix=prefix)):
             for database in page.databases:
@@ -126,7 +121,7 @@ class Room:
         await memory._open(create=create)
         return memory
 
-    async def memories(self, prefix: str = "") -> AsyncGenerator[v1.Memory, None]:
+    async def memories(self, prefix: str = "") -> AsyncGenerator[v1.Memory]:
         """Lists the memories with their sizes."""
         async for page in pages(self.raw.list_memories, v1.ListMemoriesRequest(parent=self.path, prefix=prefix)):
             for memory in page.memories:

@@ -10,7 +10,7 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from itertools import groupby
-from typing import TYPE_CHECKING, Any, Generic
+from typing import Any
 from weakref import WeakValueDictionary
 
 from conclave import errors, v1
@@ -19,15 +19,13 @@ from conclave._unknown_fields import with_unknown_fields
 from conclave._values import T, decode
 from conclave._writes import CONTENT_TYPE
 from conclave.transaction import Fence, Transaction
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 MAX_CONFLICT_PAUSE_SECONDS = 0.02
 
 
 @dataclass(frozen=True, slots=True)
-class Entry(Generic[T]):
+class Entry[T = Any]:
     """A value with the facts of its last write."""
 
     key: str
@@ -42,7 +40,7 @@ class Entry(Generic[T]):
 class State:
     """Values by key. A write with `if_revision` raises `ConditionFailed` at any other revision; 0 means absent."""
 
-    def __init__(self, room: "Room") -> None:
+    def __init__(self, room: Room) -> None:
         self._room = room
         self._turns: WeakValueDictionary[object, asyncio.Lock] = WeakValueDictionary()
 
@@ -134,7 +132,7 @@ class State:
         reverse: bool = False,
         start: str = "",
         limit: int | None = None,
-    ) -> AsyncGenerator[Entry[T], None]:
+    ) -> AsyncGenerator[Entry[T]]:
         """Lists entries in key order, from the key `start` on. The pages may be read at different revisions."""
         if limit is not None and limit <= 0:
             return
@@ -148,7 +146,7 @@ class State:
                 if count == limit:
                     return
 
-    async def watch(self, prefix: str = "", type: type[T] | None = None) -> AsyncGenerator[dict[str, T], None]:
+    async def watch(self, prefix: str = "", type: type[T] | None = None) -> AsyncGenerator[dict[str, T]]:
         """Yields the values under a prefix in the order of their full keys: now, and after each change.
 
         A watcher that has missed more changes than the room keeps continues with the present values.

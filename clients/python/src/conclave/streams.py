@@ -5,14 +5,12 @@ from collections import deque
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 from conclave import _tasks, _writes, errors, v1
 from conclave._values import JSON, decode, duration
 from conclave.jobs import Job
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 MAX_APPEND_BYTES = 256 << 10
 #: Readers get this in place of the exception, which may tell too much.
@@ -45,13 +43,13 @@ class Piece:
 class Stream:
     """A stream, which its first append creates."""
 
-    def __init__(self, room: "Room", path: str, content_type: str) -> None:
+    def __init__(self, room: Room, path: str, content_type: str) -> None:
         self.path = path
         self._room = room
         self._name = f"{room.path}/streams/{path}"
         self._type = content_type
 
-    def writer(self, job: Job[Any] | None = None, *, resume: bool = False, ttl: float | None = None) -> "Writer":
+    def writer(self, job: Job[Any] | None = None, *, resume: bool = False, ttl: float | None = None) -> Writer:
         """Returns a writer for `async with`. The stream ends with `job`, or else with the block.
 
         Each attempt starts the stream anew, unless `resume` is set. It is deleted `ttl` seconds after its last change.
@@ -70,7 +68,7 @@ class Stream:
     async def close(self, error: str = "") -> None:
         await self._room.raw.close_stream(v1.CloseStreamRequest(name=self._name, error=error))
 
-    async def follow(self, *, offset: int = 0, job: str = "", wait: bool = False) -> AsyncGenerator[Piece, None]:
+    async def follow(self, *, offset: int = 0, job: str = "", wait: bool = False) -> AsyncGenerator[Piece]:
         """Yields pieces until the stream is complete. Raises `StreamFailed` or `JobCancelled` after the last one.
 
         A missing stream raises `StreamNotFound`, unless `job` is the id of a job that may yet write it, or `wait` is set.

@@ -2,15 +2,13 @@
 
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from contextlib import aclosing
-from typing import TYPE_CHECKING, Any, Literal, TypedDict, Unpack
+from typing import Any, Literal, TypedDict, Unpack
 
 from conclave import _frames, _spools, v1
 from conclave._pages import pages
 from conclave._table_values import decode_records, encode_record
 from conclave.database import Row
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 #: A sequence for `$1`, `$2` and so on, or a mapping for `$name`.
 Parameters = Sequence[Any] | Mapping[str, Any]
@@ -39,10 +37,10 @@ class Search(TypedDict, total=False):
 class Tables:
     """Each call is one transaction. `raw` has versions, branches and changes of columns."""
 
-    def __init__(self, room: "Room") -> None:
+    def __init__(self, room: Room) -> None:
         self._room = room
 
-    async def query(self, sql: str, parameters: Parameters = ()) -> AsyncGenerator[Row, None]:
+    async def query(self, sql: str, parameters: Parameters = ()) -> AsyncGenerator[Row]:
         """Yields the rows of a statement that only reads, part by part. Later writes do not affect them."""
         rows = (await self._run(sql, parameters, read_only=True)).rows
         async with aclosing(_spools.parts(self._room, rows)) as parts:
@@ -58,7 +56,7 @@ class Tables:
         """Returns the rows of a statement that only reads, as a `pandas.DataFrame`."""
         return _frames.to_pandas(await self.query_arrow(sql, parameters))
 
-    async def search(self, table: str, **search: Unpack[Search]) -> AsyncGenerator[Row, None]:
+    async def search(self, table: str, **search: Unpack[Search]) -> AsyncGenerator[Row]:
         """Yields the rows that a condition, words or a vector select, with `_score` or `_distance`."""
         async with aclosing(_spools.parts(self._room, await self._search(table, FORMAT, search))) as parts:
             async for part in parts:
@@ -126,7 +124,7 @@ class Tables:
         """Deletes a table with all its versions."""
         await self._room.raw.delete_table(v1.DeleteTableRequest(name=self._path(table)))
 
-    async def list(self, prefix: str = "") -> AsyncGenerator[v1.Table, None]:
+    async def list(self, prefix: str = "") -> AsyncGenerator[v1.Table]:
         """Lists the tables by name."""
         request = v1.ListTablesRequest(parent=self._room.path, prefix=prefix)
         async for page in pages(self._room.raw.list_tables, request):

@@ -20,7 +20,7 @@ class Cluster:
 
 
 @contextmanager
-def cluster(program: str | None = None) -> Generator[Cluster, None, None]:
+def cluster(program: str | None = None) -> Generator[Cluster]:
     """Runs one host on a free port, and discards its data. The program is CONCLAVE_BIN, or `conclave` on the path."""
     program = program or os.environ.get("CONCLAVE_BIN", "conclave")
     if not shutil.which(program):

@@ -3,16 +3,14 @@
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing
-from typing import TYPE_CHECKING, TypedDict, Unpack
+from typing import TypedDict, Unpack
 
 from conclave import _tasks, v1
 from conclave._calls.function import Function, from_item, to_item
 from conclave._calls.provider import Offer
 from conclave._pages import pages
 from conclave._values import T
-
-if TYPE_CHECKING:
-    from conclave.room import Room
+lazy from conclave.room import Room
 
 __all__ = ["CallOptions", "Functions", "Offer", "Tools"]
 
@@ -37,7 +35,7 @@ class CallOptions(TypedDict, total=False):
 class Tools:
     """A call runs at most once, and continues when a host or a gateway fails."""
 
-    def __init__(self, room: "Room") -> None:
+    def __init__(self, room: Room) -> None:
         self._room = room
 
     async def offer(self, toolkit: str, functions: Functions, *, description: str = "", private: bool = False) -> Offer:
@@ -66,20 +64,20 @@ class Tools:
 
     async def stream(
         self, toolkit: str, tool: str, input: object = None, type: type[T] | None = None, **options: Unpack[CallOptions]
-    ) -> AsyncGenerator[T, None]:
+    ) -> AsyncGenerator[T]:
         """Yields a tool's output. Leaving the loop cancels the call."""
         async with aclosing(self._open(toolkit, tool, input, options)) as items:
             async for item in items:
                 yield from_item(item, type)
 
-    async def list(self, *, provider: str = "") -> AsyncGenerator[v1.Toolkit, None]:
+    async def list(self, *, provider: str = "") -> AsyncGenerator[v1.Toolkit]:
         """Lists the public toolkits, or all toolkits of one participant."""
         request = v1.ListToolkitsRequest(parent=self._room.path, provider=provider)
         async for page in pages(self._room.raw.list_toolkits, request):
             for toolkit in page.toolkits:
                 yield toolkit
 
-    def _open(self, toolkit: str, tool: str, input: object, options: CallOptions) -> AsyncGenerator[v1.CallItem, None]:
+    def _open(self, toolkit: str, tool: str, input: object, options: CallOptions) -> AsyncGenerator[v1.CallItem]:
         caller = self._room._session().calls.caller
         opening = v1.CallOpen(toolkit=toolkit, tool=tool)
         if isinstance(input, (AsyncIterable, Iterator)):

@@ -25,25 +25,25 @@ class Transaction:
         self._is_in_step: Callable[[], bool] = bool
 
     @property
-    def state(self) -> "StateWrites":
+    def state(self) -> StateWrites:
         return StateWrites(self)
 
     @property
-    def messages(self) -> "MessageWrites":
+    def messages(self) -> MessageWrites:
         return MessageWrites(self)
 
     @property
-    def files(self) -> "FileWrites":
+    def files(self) -> FileWrites:
         return FileWrites(self)
 
     @property
-    def documents(self) -> "DocumentWrites":
+    def documents(self) -> DocumentWrites:
         return DocumentWrites(self)
 
-    def queue(self, name: str) -> "QueueWrites":
+    def queue(self, name: str) -> QueueWrites:
         return QueueWrites(self, name)
 
-    def stream(self, path: str, content_type: str = _writes.TEXT) -> "StreamWrites":
+    def stream(self, path: str, content_type: str = _writes.TEXT) -> StreamWrites:
         return StreamWrites(self, path, content_type)
 
     def fence(self, lock: Fence) -> None:

@@ -3,15 +3,12 @@
 import asyncio
 import itertools
 from collections.abc import AsyncGenerator, AsyncIterable
-from typing import TYPE_CHECKING
 
 from conclave import _status, _tasks, errors, v1
 from conclave._calls.pipe import Pipe
 from conclave._values import duration
 from conclave.v1 import CallSignal
-
-if TYPE_CHECKING:
-    from conclave._calls.endpoint import Endpoint
+lazy from conclave._calls.endpoint import Endpoint
 
 MAX_CALLS = 1024
 MAX_PROVIDERS_TRIED = 16
@@ -21,7 +18,7 @@ MAX_METADATA_BYTES = 64 << 10
 
 
 class Caller:
-    def __init__(self, endpoint: "Endpoint") -> None:
+    def __init__(self, endpoint: Endpoint) -> None:
         self.pipes: dict[int, Pipe] = {}
         #: Addresses by toolkit and provider.
         self.routes: dict[tuple[str, str], int] = {}
@@ -38,7 +35,7 @@ class Caller:
         wait: float = 0,
         timeout: float | None = None,
         metadata: bytes = b"",
-    ) -> AsyncGenerator[v1.CallItem, None]:
+    ) -> AsyncGenerator[v1.CallItem]:
         _status.check_size("tool", len(opening.tool.encode()), MAX_NAME_BYTES)
         _status.check_size("metadata", len(metadata), MAX_METADATA_BYTES)
         if len(self._returned) >= MAX_CALLS:
@@ -110,7 +107,7 @@ class Caller:
                     pipe.resend()
                     await self._returned[pipe].wait()
                     self._returned[pipe].clear()
-        except (TimeoutError, errors.ToolkitNotFound):
+        except TimeoutError, errors.ToolkitNotFound:
             if pipe.opens_in_doubt:
                 failure = errors.CallTimeout(f"the tool has not finished in {seconds} s")
         except Exception as error:  # noqa: BLE001 - the call's reader raises it

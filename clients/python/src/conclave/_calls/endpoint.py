@@ -1,23 +1,20 @@
 """Connects the calls of a session to its stream."""
 
 from collections import deque
-from typing import TYPE_CHECKING
 
 from conclave import errors, v1
 from conclave._calls.caller import Caller
 from conclave._calls.pipe import Pipe
 from conclave._calls.provider import Provider
 from conclave.v1 import CallSignal
-
-if TYPE_CHECKING:
-    from conclave._session import Session
+lazy from conclave._session import Session
 
 MAX_BATCH_FRAMES = 1024
 MAX_BATCH_BYTES = 1 << 20
 
 
 class Endpoint:
-    def __init__(self, session: "Session") -> None:
+    def __init__(self, session: Session) -> None:
         self.session = session
         self.caller = Caller(self)
         self.provider = Provider(self)

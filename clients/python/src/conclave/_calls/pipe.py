@@ -18,7 +18,7 @@ REPORT_BYTES = WINDOW_BYTES // 4
 class Pipe:
     """Calls `on_ready` whenever `next_frame` may have a frame."""
 
-    def __init__(self, on_ready: Callable[["Pipe"], None]) -> None:
+    def __init__(self, on_ready: Callable[[Pipe], None]) -> None:
         #: The fields `peer`, `call` and `to_caller` of all frames; `None` while the caller looks for a provider.
         self.address: v1.CallFrame | None = None
         #: Copies of the call's first frame that were sent and not returned. While there is none, the tool has not run.

@@ -3,16 +3,14 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 from conclave import errors, v1
 from conclave._calls.pipe import Pipe
 from conclave._connection import log
 from conclave._status import shorten
 from conclave.v1 import CallSignal
-
-if TYPE_CHECKING:
-    from conclave._calls.endpoint import Endpoint
+lazy from conclave._calls.endpoint import Endpoint
 
 MAX_RUNNING_CALLS = 4096
 #: Includes the finished and refused calls that their callers have not confirmed.
@@ -30,7 +28,7 @@ Key = tuple[int, int]
 class Offer:
     """A toolkit that stays registered across reconnects. `async with` withdraws it at the end."""
 
-    def __init__(self, provider: "Provider", toolkit: v1.Toolkit, tools: Mapping[str, Serve]) -> None:
+    def __init__(self, provider: Provider, toolkit: v1.Toolkit, tools: Mapping[str, Serve]) -> None:
         self.toolkit = toolkit
         self._provider = provider
         self._tools = tools
@@ -58,7 +56,7 @@ class Offer:
 
 
 class Provider:
-    def __init__(self, endpoint: "Endpoint") -> None:
+    def __init__(self, endpoint: Endpoint) -> None:
         self.pipes: dict[Key, Pipe] = {}
         self._endpoint = endpoint
         self._session = endpoint.session

@@ -22,7 +22,7 @@ class Links:
         self.is_closed = False
         self._target = target
         self._working: _Kind | None = None
-        self._open: dict[tuple[asyncio.AbstractEventLoop, _Kind], tuple[Transport, AsyncGenerator[None, None]]] = {}
+        self._open: dict[tuple[asyncio.AbstractEventLoop, _Kind], tuple[Transport, AsyncGenerator[None]]] = {}
 
     async def get(self, metadata: Metadata) -> Transport:
         if self._working is None or (self._working == "native" and _obstacle()):
@@ -58,7 +58,7 @@ class Links:
             transport = _new(kind, self._target)
 
             # `asyncio.run` closes its generators last, which closes the transport with its loop.
-            async def life() -> AsyncGenerator[None, None]:
+            async def life() -> AsyncGenerator[None]:
                 try:
                     yield
                 finally:

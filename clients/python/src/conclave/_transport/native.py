@@ -80,7 +80,7 @@ class NativeCalls:
 
 
 class _Stream:
-    def __init__(self, call: Any, target: Target, of_channel: set["_Stream"]) -> None:
+    def __init__(self, call: Any, target: Target, of_channel: set[_Stream]) -> None:
         self._call = call
         self._target = target
         self._of_channel = of_channel

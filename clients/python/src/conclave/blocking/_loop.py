@@ -5,27 +5,24 @@ import functools
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator
 from contextlib import contextmanager
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from conclave import _loops, _tasks
 
-A = TypeVar("A")
-R = TypeVar("R")
-P = ParamSpec("P")
 InCaller = Callable[[Callable[[], Any]], Awaitable[Any]]
 
 #: Number of elements of a list that pass between the threads at once.
 LIST_BATCH = 100
 
 
-class Blocking(Generic[A]):
+class Blocking[A]:
     """The blocking form of an asynchronous object."""
 
     def __init__(self, inner: A) -> None:
         self._inner = inner
 
 
-def waiting(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, R]]) -> Callable[Concatenate[Any, P], R]:
+def waiting[**P, R](method: Callable[Concatenate[Any, P], Coroutine[Any, Any, R]]) -> Callable[Concatenate[Any, P], R]:
     @functools.wraps(method)
     def call(self: Blocking[Any], /, *args: P.args, **kwargs: P.kwargs) -> R:
         return run(method(self._inner, *args, **kwargs))
@@ -33,11 +30,11 @@ def waiting(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, R]]) -> Ca
     return call
 
 
-def iterating(
+def iterating[**P, R](
     method: Callable[Concatenate[Any, P], AsyncIterator[R]],
-) -> Callable[Concatenate[Any, P], Generator[R, None, None]]:
+) -> Callable[Concatenate[Any, P], Generator[R]]:
     @functools.wraps(method)
-    def call(self: Blocking[Any], /, *args: P.args, **kwargs: P.kwargs) -> Generator[R, None, None]:
+    def call(self: Blocking[Any], /, *args: P.args, **kwargs: P.kwargs) -> Generator[R]:
         # Once this generator is dropped, the event loop closes the asynchronous one.
         source = method(self._inner, *args, **kwargs)
         while box := run(step(source)):
@@ -46,13 +43,13 @@ def iterating(
     return call
 
 
-def listing(
+def listing[**P, R](
     method: Callable[Concatenate[Any, P], AsyncIterator[R]],
-) -> Callable[Concatenate[Any, P], Generator[R, None, None]]:
+) -> Callable[Concatenate[Any, P], Generator[R]]:
     """Like `iterating`, but reads ahead, because waking a thread costs more than an element. Not for live streams."""
 
     @functools.wraps(method)
-    def call(self: Blocking[Any], /, *args: P.args, **kwargs: P.kwargs) -> Generator[R, None, None]:
+    def call(self: Blocking[Any], /, *args: P.args, **kwargs: P.kwargs) -> Generator[R]:
         source = method(self._inner, *args, **kwargs)
         while True:
             batch, error = run(_take(source))
@@ -65,7 +62,7 @@ def listing(
     return call
 
 
-async def _take(source: AsyncIterator[R]) -> tuple[list[R], Exception | None]:
+async def _take[R](source: AsyncIterator[R]) -> tuple[list[R], Exception | None]:
     batch: list[R] = []
     try:
         async for element in source:
@@ -77,20 +74,20 @@ async def _take(source: AsyncIterator[R]) -> tuple[list[R], Exception | None]:
     return batch, None
 
 
-async def step(source: AsyncIterator[R]) -> tuple[R] | None:
+async def step[R](source: AsyncIterator[R]) -> tuple[R] | None:
     async for element in source:
         return (element,)
     return None
 
 
-def on_loop(function: Callable[[], R]) -> R:
+def on_loop[R](function: Callable[[], R]) -> R:
     async def call() -> R:
         return function()
 
     return run(call())
 
 
-def run_calling_back(start: Callable[[InCaller], Coroutine[Any, Any, R]]) -> R:
+def run_calling_back[R](start: Callable[[InCaller], Coroutine[Any, Any, R]]) -> R:
     """Runs a coroutine that hands functions to this thread, where they see the caller's database transaction."""
     requests: asyncio.Queue[Callable[[], Any] | None] = asyncio.Queue()
     results: asyncio.Queue[Any] = asyncio.Queue()
@@ -115,7 +112,7 @@ def run_calling_back(start: Callable[[InCaller], Coroutine[Any, Any, R]]) -> R:
     return task.result()
 
 
-def run(coroutine: Coroutine[Any, Any, R], loop: asyncio.AbstractEventLoop | None = None) -> R:
+def run[R](coroutine: Coroutine[Any, Any, R], loop: asyncio.AbstractEventLoop | None = None) -> R:
     """Returns a coroutine's result. Ctrl-C cancels the coroutine, and waits for it to clean up."""
     loop = loop or _loops.BLOCKING.loop()
     if asyncio._get_running_loop() is loop:
@@ -146,7 +143,7 @@ def run(coroutine: Coroutine[Any, Any, R], loop: asyncio.AbstractEventLoop | Non
 
 
 @contextmanager
-def _signal() -> Generator[tuple[Callable[[], object], Callable[[], object]], None, None]:
+def _signal() -> Generator[tuple[Callable[[], object], Callable[[], object]]]:
     """Yields a function for another thread to call, and one that waits for that."""
     event = threading.Event()
     if not (green := _loops.gevent()):

@@ -18,7 +18,7 @@ from conclave.blocking.sql import Database, Memory, Tables
 from conclave.lock import DEFAULT_TTL_SECONDS
 
 
-def connect(address: str | None = None, token: Token | None = None, **options: Unpack[Options]) -> "Client":
+def connect(address: str | None = None, token: Token | None = None, **options: Unpack[Options]) -> Client:
     """Connects like `conclave.connect`, and checks the address and the token."""
 
     async def open_client() -> conclave.Client:
@@ -37,7 +37,7 @@ class Client(Blocking[conclave.Client]):
     def raw(self) -> Raw:
         return Raw(self._inner.raw)
 
-    def room(self, name: str, *, create: bool = False) -> "Room":
+    def room(self, name: str, *, create: bool = False) -> Room:
         return Room(run(self._inner.room(name, create=create)))
 
     def queue(self, name: str, type: type[T] | None = None, *, rooms: str = "") -> Pool[T]:
@@ -90,7 +90,7 @@ class Room(Blocking[conclave.Room]):
         return parts.Lock(self._inner.lock(name, ttl=ttl, wait=wait))
 
     @contextmanager
-    def transaction(self) -> Generator[conclave.Transaction, None, None]:
+    def transaction(self) -> Generator[conclave.Transaction]:
         tx = conclave.Transaction()
         yield tx
         self.commit(tx)

@@ -2,25 +2,21 @@
 
 import functools
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 from conclave import jobs, streams
 from conclave._output import Step, enclosing_steps
 from conclave._values import T
 from conclave.blocking._loop import Blocking, iterating, on_loop, run, run_calling_back, waiting
 from conclave.jobs import R
-
-if TYPE_CHECKING:
-    from conclave.blocking.client import Room
+lazy from conclave.blocking.client import Room
 
 
 class Job(jobs.Job[T]):
     """See `conclave.Job`. It is a subclass, because a blocking handler may name that as its argument's type."""
 
     @property
-    def room(self) -> "Room":  # type: ignore[override]
-        from conclave.blocking.client import Room
-
+    def room(self) -> Room:  # type: ignore[override]
         return Room(on_loop(self._room))
 
     def progress(self, value: object) -> None:  # type: ignore[override]
@@ -71,7 +67,7 @@ class Stream(Blocking[streams.Stream]):
     def path(self) -> str:
         return self._inner.path
 
-    def writer(self, job: jobs.Job[Any] | None = None, *, resume: bool = False, ttl: float | None = None) -> "Writer":
+    def writer(self, job: jobs.Job[Any] | None = None, *, resume: bool = False, ttl: float | None = None) -> Writer:
         return Writer(on_loop(lambda: self._inner.writer(job, resume=resume, ttl=ttl)))
 
 

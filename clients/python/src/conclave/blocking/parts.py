@@ -1,7 +1,9 @@
 """The blocking forms of a room's parts."""
 
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Generator, Iterable
-from typing import TYPE_CHECKING, Any, Self, Unpack
+from typing import Any, Self, Unpack
+
+lazy import pycrdt
 
 from conclave import documents, errors, files, lock, messages, presence, state, tools, upload, v1
 from conclave._values import T
@@ -17,11 +19,7 @@ from conclave.blocking._loop import (
     waiting,
 )
 from conclave.transaction import Fence
-
-if TYPE_CHECKING:
-    import pycrdt
-
-    from conclave import document
+lazy from conclave import document
 
 
 class State(Blocking[state.State]):
@@ -110,17 +108,17 @@ class Documents(Blocking[documents.Documents]):
 class Document:
     """See `conclave.document.Document`. The background thread owns the Yjs document, so reach it through `use`."""
 
-    def __init__(self, inner: "document.Document") -> None:
+    def __init__(self, inner: document.Document) -> None:
         self._inner = inner
 
-    def use(self, function: Callable[["pycrdt.Doc[Any]"], T]) -> T:
+    def use(self, function: Callable[[pycrdt.Doc[Any]], T]) -> T:
         """Runs a function that reads or edits the document. It must not block."""
         return on_loop(lambda: function(self._inner.doc))
 
     def saved(self) -> None:
         run(self._inner.saved())
 
-    def changes(self) -> Generator[None, None, None]:
+    def changes(self) -> Generator[None]:
         changes = self._inner.changes()
         while run(step(changes)):
             yield
@@ -166,7 +164,7 @@ class Files(Blocking[files.Files]):
         is_whole = isinstance(content, (str, bytes, bytearray, memoryview)) or hasattr(content, "read")
         if is_whole or not isinstance(content, Iterable):
             return run(self._inner.write(path, content, **options))
-        boxes: Generator[tuple[Any], None, None] = ((chunk,) for chunk in content)
+        boxes: Generator[tuple[Any]] = ((chunk,) for chunk in content)
 
         async def chunks(in_caller: InCaller) -> AsyncIterator[bytes]:
             while box := await in_caller(lambda: next(boxes, None)):

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
-from typing import Any, Generic, Unpack
+from typing import Any, Unpack
 
 from conclave import _sigterm, _tasks, pool, queues
 from conclave._leases import MAX_BATCH_ITEMS
@@ -22,7 +22,7 @@ from conclave.worker import Worker, WorkOptions
 STOP_CHECK_SECONDS = 0.05
 
 
-class _Working(Generic[T]):
+class _Working[T = Any]:
     _source: Source
 
     def work(

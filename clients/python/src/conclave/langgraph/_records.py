@@ -8,15 +8,12 @@ An interrupted write therefore damages nothing.
 import asyncio
 import hashlib
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import ormsgpack
 
 from conclave import Room, Transaction, errors
-
-A = TypeVar("A")
-R = TypeVar("R")
 
 CHUNK_BYTES = 200 << 10
 MAX_COMMIT_WRITES = 128
@@ -31,7 +28,7 @@ def key_of(*segments: object) -> str:
     return "".join(f"{text}/" if len(text) <= MAX_SEGMENT_BYTES else f"#{_hash(text.encode())}/" for text in quoted)
 
 
-async def each(function: Callable[[A], Awaitable[R]], arguments: Iterable[A]) -> list[R]:
+async def each[A, R](function: Callable[[A], Awaitable[R]], arguments: Iterable[A]) -> list[R]:
     listed = list(arguments)
     results: list[R] = []
     for start in range(0, len(listed), MAX_REQUESTS_IN_FLIGHT):
@@ -51,9 +48,7 @@ class Records:
         entry = await self._room.state.entry(self._prefix + key)
         return (await self._load(key, entry.value), entry.revision) if entry else (None, 0)
 
-    async def scan(
-        self, prefix: str, start: str = "", limit: int | None = None
-    ) -> AsyncGenerator[tuple[str, Any], None]:
+    async def scan(self, prefix: str, start: str = "", limit: int | None = None) -> AsyncGenerator[tuple[str, Any]]:
         """Yields keys and records in descending order."""
         start = start and self._prefix + start
         async for entry in self._room.state.list(self._prefix + prefix, reverse=True, start=start, limit=limit):

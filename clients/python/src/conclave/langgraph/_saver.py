@@ -3,7 +3,7 @@
 import asyncio
 import os
 from collections.abc import AsyncIterator, Coroutine, Iterator, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import (
@@ -19,8 +19,6 @@ from conclave import Room, _loops, blocking, errors
 from conclave.blocking._loop import run, step
 from conclave.langgraph._records import Records
 from conclave.langgraph._threads import Threads
-
-R = TypeVar("R")
 
 MAX_COUNTED_THREADS = 10_000
 
@@ -159,10 +157,10 @@ class ConclaveSaver(BaseCheckpointSaver[str]):
         # LangGraph copies a saver and replaces the copy's serializer.
         return Threads(self._records, self.serde)
 
-    def _block(self, coroutine: Coroutine[Any, Any, R]) -> R:
+    def _block[R](self, coroutine: Coroutine[Any, Any, R]) -> R:
         return run(coroutine, self._room._loop if _loops.is_alive(self._room._loop) else None)
 
-    async def _await(self, coroutine: Coroutine[Any, Any, R]) -> R:
+    async def _await[R](self, coroutine: Coroutine[Any, Any, R]) -> R:
         if asyncio.get_running_loop() is self._room._loop or not _loops.is_alive(self._room._loop):
             return await coroutine
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, self._room._loop))

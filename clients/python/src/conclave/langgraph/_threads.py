@@ -63,7 +63,7 @@ class Threads:
 
     async def search(
         self, config: RunnableConfig | None, wanted: Mapping[str, Any], before: RunnableConfig | None, limit: int | None
-    ) -> AsyncGenerator[CheckpointTuple, None]:
+    ) -> AsyncGenerator[CheckpointTuple]:
         fields = (config or {}).get("configurable", {})
         thread, namespace, id = (fields.get(name) for name in ["thread_id", "checkpoint_ns", "checkpoint_id"])
         end = get_checkpoint_id(before) if before else None
@@ -214,9 +214,7 @@ class Threads:
         heads = [head async for _, head in self._records.scan(key_of("checkpoints", *place))]
         return sorted(heads, key=lambda head: head["id"], reverse=True)
 
-    async def _newest_first(
-        self, thread: str | None, namespace: str | None, start: str | None
-    ) -> AsyncGenerator[Head, None]:
+    async def _newest_first(self, thread: str | None, namespace: str | None, start: str | None) -> AsyncGenerator[Head]:
         if thread is None or namespace is None:
             for head in await (self._heads() if thread is None else self._heads(thread)):
                 yield head
