@@ -225,7 +225,7 @@ test("an operator creates and opens a project, and each project keeps its own cr
     await press(page, "Open as operator");
     await press(dialog, "Open as operator");
     await heading("Home");
-    await see(page.getByRole("button", { name: "Switch project" }), "frame-two");
+    await see(page.getByTitle("Switch project"), "frame-two");
     await choose("Switch project", "frame");
-    await see(page.getByRole("button", { name: "Account" }), "Ada");
+    await see(page.getByTitle("Account"), "Ada");
 });

@@ -88,7 +88,12 @@ export async function see(scope, ...texts) {
 }
 
 export const gone = (scope, text) => visible(scope, text).waitFor({ state: "detached" });
-export const press = (scope, name) => scope.getByRole("button", { name, exact: true }).click();
+/** Finds a button by its name, or a menu by its title. */
+export const press = (scope, name) =>
+    scope
+        .getByRole("button", { name, exact: true })
+        .or(scope.getByTitle(name, { exact: true }).and(scope.locator("[aria-haspopup]:visible")))
+        .click();
 export const clipboard = (page) => page.evaluate(() => navigator.clipboard.readText());
 
 /** Records axe's serious and critical findings. */

@@ -72,7 +72,7 @@ export function Palette({ onClose }: { onClose(): void }) {
                     onInput={() => setActiveId(undefined)}
                     onKeyDown={onKeyDown}
                 />
-                <Button variant="quiet" small label="Close" onClick={onClose}>
+                <Button variant="quiet" small title="Close" onClick={onClose}>
                     <kbd>Esc</kbd>
                 </Button>
             </div>

@@ -27,7 +27,9 @@ export function Menu({ label = "More", trigger, children, ...button }: ButtonPro
         <>
             <Button
                 icon={trigger ? undefined : Ellipsis}
-                label={label}
+                // A button with a text must be named by it, so that people can say its name.
+                label={trigger ? undefined : label}
+                title={label}
                 aria-haspopup="menu"
                 popoverTarget={id}
                 {...button}
