@@ -113,7 +113,7 @@ export class ParcRoom {
     }
 }
 
-/** Turns an integer above 2^53 into a bigint, where the runtime passes its source: in browsers and from Node 21. */
+/** Turns an integer above 2^53 into a bigint. */
 function keepInteger(_: string, value: unknown, { source = "" } = {}): unknown {
     return typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? BigInt(source) : value;
 }

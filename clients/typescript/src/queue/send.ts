@@ -32,7 +32,6 @@ export function newItem(
     data: unknown,
     { priority, delayMs, at, ttlMs, group, messageId, headers, keepResultMs }: SendOptions = {},
 ) {
-    // In Node 20, adding fields after a spread costs more than encoding the item.
     const { body, contentType } = encode(data);
     const delay = duration(delayMs);
     const deliverTime = at && timestampFromDate(at);

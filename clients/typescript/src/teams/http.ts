@@ -45,7 +45,7 @@ export function urlOf(connection: Connection, path: string, query: object = {}):
     return url;
 }
 
-export async function refusalOf(response: Response): Promise<Error> {
+async function refusalOf(response: Response): Promise<Error> {
     const body = await response.json().catch(() => undefined);
     return body?.error ? new TeamError(body) : new Error(`HTTP status ${response.status}`);
 }

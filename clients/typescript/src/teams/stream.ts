@@ -1,7 +1,7 @@
-// One connection to a team's events: a WebSocket, or server-sent events where there is none, as in Node 20.
+// One connection to a team's events: a WebSocket.
 
 import { Condition } from "../waiting.js";
-import { type Refusal, TeamError, refusalOf } from "./http.js";
+import { type Refusal, TeamError } from "./http.js";
 import type { TeamEvent } from "./types.js";
 
 /** Three of the gateway's keep-alives. */
@@ -17,10 +17,9 @@ interface Batch {
 export async function* batches(url: URL, key: string, signal: AbortSignal): AsyncGenerator<Batch, never> {
     const ended = new AbortController();
     const watchSilence = () => setTimeout(() => ended.abort(new Error("the stream is silent")), MAX_SILENCE_MS);
-    const open = typeof WebSocket === "undefined" ? overHttp : overSocket;
     let timer = watchSilence();
     try {
-        for await (const batch of open(url, key, AbortSignal.any([signal, ended.signal]))) {
+        for await (const batch of overSocket(url, key, AbortSignal.any([signal, ended.signal]))) {
             clearTimeout(timer);
             yield batch;
             timer = watchSilence();
@@ -53,29 +52,5 @@ async function* overSocket(url: URL, key: string, signal: AbortSignal): AsyncGen
         }
     } finally {
         socket.close();
-    }
-}
-
-async function* overHttp(url: URL, key: string, signal: AbortSignal): AsyncGenerator<Batch> {
-    const response = await fetch(url, { headers: { authorization: `Bearer ${key}` }, signal });
-    if (!response.ok || !response.body) throw await refusalOf(response);
-    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-    const events: TeamEvent[] = [];
-    let rest = "";
-    try {
-        for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
-            const blocks = (rest + piece.value).split("\n\n");
-            rest = blocks.pop() ?? "";
-            let id = 0;
-            let complete = 0;
-            for (const block of blocks) {
-                const [, event, last, data] = /^event: (\w+)\n(?:id: (\d+)\n)?data: (.*)$/s.exec(block) ?? [];
-                if (data) events.push({ event, data: JSON.parse(data) } as TeamEvent);
-                if (last) [id, complete] = [Number(last), events.length];
-            }
-            yield { id, events: events.splice(0, complete) };
-        }
-    } finally {
-        await reader.cancel().catch(() => {});
     }
 }

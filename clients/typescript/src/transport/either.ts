@@ -73,7 +73,7 @@ export class EitherTransport implements Transport {
     }
 
     async #web(): Promise<Transport> {
-        // Node 20 has no WebSocket, and Node's `fetch` takes no certificates.
+        // Node's own `fetch` and `WebSocket` take no certificates.
         const undici = await import("undici");
         const posts = new undici.Agent({ connect: this.tls, connections: MAX_POSTS });
         const sockets = new undici.Agent({ connect: this.tls });
