@@ -110,7 +110,9 @@ impl Source {
         let data = if part.budget.used() <= part.budget.limit() / 4 {
             std::mem::take(&mut self.rest)
         } else {
-            Bytes::copy_from_slice(&self.rest.split_to(PIECE_BYTES.min(self.rest.len())))
+            // HTTP/2 takes pieces up to the stream's window, however slowly it can write them.
+            let bytes = Bytes::copy_from_slice(&self.rest.split_to(PIECE_BYTES.min(self.rest.len())));
+            Bytes::from_owner(CountedBytes { _held: self.share.charge(bytes.len()), bytes })
         };
         if self.rest.is_empty() {
             // An empty slice can still keep its whole buffer.

@@ -47,7 +47,7 @@ async fn output_counts_until_it_is_written_and_may_stall_while_there_is_room() {
 async fn tight_memory_ends_stalled_responses_and_spares_slow_and_idle_ones() {
     let memory = start();
     let [mut stalled, mut slow, mut idle] = [3 * MIB, MIB / 4, 0].map(|bytes| respond(&memory, "shop", bytes));
-    let _piece = read(&mut stalled).unwrap().unwrap();
+    let unwritten = read(&mut stalled).unwrap().unwrap();
     assert!(read(&mut idle).is_none());
     let (own, other) = (memory.output.share("shop", "ada"), memory.output.share("other", "ada"));
     assert_eq!([own.has_room(0), other.has_room(0)], [false, true]);
@@ -57,7 +57,7 @@ async fn tight_memory_ends_stalled_responses_and_spares_slow_and_idle_ones() {
         received += piece.unwrap().len();
         sleep(Duration::from_secs(1)).await;
     }
-    assert_eq!((received, memory.output.0.budget.used()), (MIB / 4, 0));
+    assert_eq!((received, memory.output.0.budget.used()), (MIB / 4, unwritten.len()));
     assert!(read(&mut stalled).unwrap().is_err() && read(&mut idle).is_none());
 }
 

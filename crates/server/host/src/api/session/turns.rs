@@ -47,6 +47,8 @@ impl Session {
                 || frames > MAX_UNANSWERED
                 || self.gathered_frames.len() >= GATHER_FRAMES
                 || self.gathered_bytes >= MAX_BATCH_BYTES
+                // Each of thousands of sessions gets one frame beyond the share, but not a whole batch.
+                || !self.requests.has_room(0)
             {
                 break;
             }

@@ -16,6 +16,7 @@ use super::place::SubscriptionContext;
 use crate::events::hub::{Channel, ListenerHandle};
 use crate::faults::Fault;
 use crate::jobs::Jobs;
+use crate::memory::CONNECTION_BYTES;
 use crate::shard::broken;
 use crate::streams::{self, Reading};
 
@@ -52,6 +53,7 @@ pub struct OutputFeed {
     said_live: bool,
 }
 
+#[derive(Clone)]
 enum Source {
     Stream(Reader),
     /// With the state that was sent last.
@@ -85,9 +87,15 @@ impl OutputFeed {
         OutputFeed::open(at, listening, Source::Job(id, Box::default()))
     }
 
-    /// Reads at once, so that a bad request is refused before the subscription begins.
-    fn open(at: SubscriptionContext, listening: Vec<ListenerHandle>, mut source: Source) -> Result<Self, Fault> {
-        Ok(OutputFeed { step: source.read(&at)?, at, listening, source, said_live: false })
+    /// Reads at once, so that a bad request is refused before the subscription begins. A large piece is dropped and
+    /// read again, because the subscription may have to wait for memory first.
+    fn open(at: SubscriptionContext, listening: Vec<ListenerHandle>, source: Source) -> Result<Self, Fault> {
+        let mut advanced = source.clone();
+        let first = advanced.read(&at)?;
+        let is_large = first.event.as_ref().is_some_and(|event| event.encoded_len() > CONNECTION_BYTES / 2);
+        let (source, step) =
+            if is_large { (source, Step { has_more: true, ..Step::default() }) } else { (advanced, first) };
+        Ok(OutputFeed { step, at, listening, source, said_live: false })
     }
 
     pub fn is_finished(&self) -> bool {
@@ -142,6 +150,7 @@ impl Source {
     }
 }
 
+#[derive(Clone)]
 struct Reader {
     /// Its offset moves on with each piece.
     follow: Follow,
