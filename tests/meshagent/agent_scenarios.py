@@ -15,7 +15,12 @@ async def _(stage):
     alice, bob, large = await stage.join(), await stage.join(stage.token("bob")), {"text": "ü" * 1_000_000}
     await alice.queues.send(name="jobs", message=large)
     check(await bob.queues.receive(name="jobs") == large, "the item has changed")
-    equal(await alice.storage.list(path=""), [], "the files that are left")
+
+    async def is_empty():
+        return not await alice.storage.list(path="")
+
+    # The file is deleted only after the answer has been written.
+    await stage.until(is_empty, "no file is left")
 
     await alice.queues.send(name="jobs", message=large)
     queues = f"{stage.options.http.removesuffix('/meshagent')}/v1/rooms/{stage.room}/queues"

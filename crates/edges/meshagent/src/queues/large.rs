@@ -53,8 +53,9 @@ pub async fn send(connection: &Connection, mut request: SendItemsRequest, item: 
     let mut writer = room.actor.client()?.upload(options);
     Box::pin(writer.write(item.body)).await?;
     let finish = Box::pin(writer.into_write()).await?.kind;
+    let files = vec![file.clone()];
     let body = to_json(&Reference { file, content_type: item.content_type, sha256, secret }).into();
-    request.items = vec![NewItem { body, content_type: REFERENCE_TYPE.into(), ..Default::default() }];
+    request.items = vec![NewItem { body, content_type: REFERENCE_TYPE.into(), files, ..Default::default() }];
     let writes = [finish.clone(), Some(Write::SendItems(request))].map(|kind| v1::CommitWrite { kind }).into();
     let committed = Box::pin(room.call(v1::CommitRequest { parent: room.path(), writes, ..Default::default() })).await;
     if let (Err(_), Some(Write::FinishUpload(v1::FinishUploadRequest { name, upload, .. }))) = (&committed, finish) {
