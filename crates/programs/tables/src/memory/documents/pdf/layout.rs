@@ -9,6 +9,8 @@ const CELL_GAP: f64 = 1.5;
 const SUPERSCRIPT_RISE: f64 = 0.2;
 const LINE_STEP: f64 = 0.7;
 const PARAGRAPH_STEP: f64 = 1.5;
+/// The most by which a line's size counts as larger than that of two letters in it, such as an index.
+const LARGEST_SIZE: f64 = 1.5;
 /// The width that one character of the result stands for in the row of a table.
 const POINTS_PER_COLUMN: f64 = 6.0;
 const MAX_COLUMN: usize = 200;
@@ -85,13 +87,19 @@ impl Line {
             letters.sort_by(|one, other| one.left.total_cmp(&other.left));
         }
         let (mut cells, mut was_raised): (Vec<(f64, Vec<&str>)>, bool) = (Vec::new(), false);
+        let mut previous_size = size;
         for letter in &letters {
-            let (gap, is_raised) = ((letter.left - end) / size, letter.baseline - baseline > SUPERSCRIPT_RISE * size);
+            // A line can start with a symbol or an initial that is far larger than its text.
+            let unit = size.min(std::mem::replace(&mut previous_size, letter.size).max(letter.size) * LARGEST_SIZE);
+            let (gap, is_raised) = ((letter.left - end) / unit, letter.baseline - baseline > SUPERSCRIPT_RISE * size);
             match cells.last_mut().filter(|_| gap.abs() < CELL_GAP) {
                 Some((_, cell)) => {
                     let is_spaced = letter.text == " " || cell.last().is_some_and(|last| last.ends_with(' '));
                     let is_superscript = is_raised && !was_raised && !has_right_to_left;
-                    let mark = (gap > WORD_GAP).then_some(" ").or(is_superscript.then_some("^"));
+                    // Justified text spreads these letters, although their words have no spaces.
+                    let is_spread = letter.text.starts_with(is_ideographic)
+                        && cell.last().is_some_and(|last| last.ends_with(is_ideographic));
+                    let mark = (gap > WORD_GAP && !is_spread).then_some(" ").or(is_superscript.then_some("^"));
                     cell.extend(mark.filter(|_| !is_spaced).into_iter().chain([letter.text.as_str()]));
                     end = if letter.right > letter.left { letter.right } else { end.max(letter.right) };
                 }
@@ -122,6 +130,11 @@ impl Line {
     }
 }
 
+/// True for the letters and the punctuation of Chinese and Japanese.
+fn is_ideographic(letter: char) -> bool {
+    matches!(letter, '\u{3001}'..='\u{30ff}' | '\u{3400}'..='\u{9fff}' | '\u{ff01}'..='\u{ff60}')
+}
+
 fn is_right_to_left(letter: char) -> bool {
     matches!(bidi_class(letter), BidiClass::R | BidiClass::AL)
 }
@@ -135,4 +148,27 @@ fn in_reading_order(mut glyphs: Vec<&str>) -> String {
     let levels = BidiInfo::new(&firsts, Some(base)).levels;
     let levels = Vec::from_iter(firsts.char_indices().map(|(position, _)| levels[position]));
     BidiInfo::reorder_visual(&levels).into_iter().map(|index| glyphs[index]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Takes each letter with its left edge and its size, which is also its width.
+    fn read(letters: &[(&str, f64, f64)]) -> String {
+        let letter = |&(text, left, size): &(&str, f64, f64)| Letter {
+            text: text.into(),
+            left,
+            right: left + size,
+            baseline: 0.0,
+            size,
+        };
+        text(letters.iter().map(letter).collect()).trim().to_owned()
+    }
+
+    #[test]
+    fn gaps_part_words_but_not_ideographs_whatever_the_first_letter_measures() {
+        assert_eq!(read(&[("北", 0.0, 10.0), ("京", 13.0, 10.0), ("a", 26.0, 10.0)]), "北京 a");
+        assert_eq!(read(&[("*", 0.0, 90.0), ("a", 90.0, 10.0), ("b", 103.0, 10.0)]), "*a b");
+    }
 }
