@@ -332,5 +332,7 @@ def _decisive(error: Exception) -> Exception:
     """Returns the member of a group of exceptions that decides about the job, and gives its reason."""
     if not isinstance(error, ExceptionGroup):
         return error
-    group = error.subgroup(errors.Reject) or error.subgroup(errors.Retry) or error
-    return _decisive(group.exceptions[0])
+    members = [_decisive(member) for member in error.exceptions]
+    return min(
+        members, key=lambda member: (not isinstance(member, errors.Reject), not isinstance(member, errors.Retry))
+    )
