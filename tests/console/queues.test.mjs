@@ -39,7 +39,7 @@ async function submit(label) {
 }
 
 async function choose(name) {
-    await press(page, "More");
+    await page.getByTitle("More", { exact: true }).click();
     await page.getByRole("menuitem", { name }).click();
 }
 

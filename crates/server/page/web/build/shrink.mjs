@@ -6,8 +6,9 @@ import { require } from "./stage.mjs";
 
 /** All characters below the surrogates. A font keeps those that it has. */
 const CHARACTERS = Array.from({ length: 0xd800 }, (_, code) => String.fromCharCode(code)).join("");
-/** The weights in use. Code needs no ligatures either. */
-const TEXT_FONT = { variationAxes: { wght: { min: 400, max: 600 } } };
+/** The weights and features in use. Code needs no ligatures either. */
+const FEATURES = ["calt", "ccmp", "kern", "locl", "mark", "mkmk", "tnum"];
+const TEXT_FONT = { variationAxes: { wght: { min: 400, max: 600 } }, keepFeatures: FEATURES };
 const CODE_FONT = { variationAxes: { wght: 400 }, noLayoutClosure: true };
 const NO_WORKER = `export class Worker { run() { throw new Error("the console runs no jobs"); } }`;
 
