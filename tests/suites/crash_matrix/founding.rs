@@ -35,7 +35,8 @@ const STEPS: [Step; 4] = [
     Step::Wrote("conclave-identity"),
     Step::Wrote("store/CURRENT"),
     Step::Logged("initialised the metadata group"),
-    Step::Logged("created the cluster"),
+    // Nobody logs the creation itself if its proposer loses the leadership meanwhile.
+    Step::Logged("leading group="),
 ];
 
 #[test]
