@@ -100,7 +100,9 @@ def spans(random):
     yield f"SELECT {one} {compare} {other}"
     yield f"SELECT row_id, born {sign} {one}, sent {sign} {one}, born {sign} {one} {compare} due FROM t"
     yield f"SELECT row_id, CASE WHEN n > 1 THEN {one} ELSE {other} END AS span FROM t ORDER BY span, row_id"
-    yield f"SELECT id, min(due - sent + {one}), max(greatest(due - sent, {one})) FROM t GROUP BY id"
+    # DuckDB's `greatest` takes any month for longer than any number of days, unlike its comparisons.
+    days = f"INTERVAL '{random.choice(SPANS[:3])}'"
+    yield f"SELECT id, min(due - sent + {one}), max(greatest(due - sent, {days})) FROM t GROUP BY id"
     yield "SELECT row_id, born - DATE '2024-02-01', born + id::INT, extract(epoch FROM due - sent) FROM t"
 
 
