@@ -1,6 +1,7 @@
 // A plugin for esbuild that keeps the first screen within its budget of bytes.
 
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
 
 import { require } from "./stage.mjs";
 
@@ -14,7 +15,12 @@ const NO_WORKER = `export class Worker { run() { throw new Error("the console ru
 
 export const shrink = {
     name: "shrink",
-    setup({ onLoad }) {
+    setup({ onLoad, onResolve }) {
+        // Otherwise, a screen that imports one part from `ui` would load all, with tables and their virtualiser.
+        onResolve({ filter: /^(\.\.\/)+ui$/ }, ({ path, resolveDir }) => ({
+            path: join(resolveDir, path, "index.ts"),
+            sideEffects: false,
+        }));
         onLoad({ filter: /-latin-wght-normal\.woff2$/ }, async ({ path }) => {
             const options = path.includes("jetbrains-mono") ? CODE_FONT : TEXT_FONT;
             return { contents: await require("subset-font")(readFileSync(path), CHARACTERS, options), loader: "file" };

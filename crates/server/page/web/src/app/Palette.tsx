@@ -12,13 +12,14 @@ import {
     signOut,
     useCall,
     useDebounced,
+    useNextPage,
     usePages,
     usePins,
     useRead,
     useSegments,
 } from "../data";
 import { useStore } from "../data/store";
-import { Button, Modal, offeredActions, useNextPage } from "../ui";
+import { Button, Modal, offeredActions } from "../ui";
 import { type Place, hasTeams, places, roomTabs } from "./places";
 import { placeOf } from "./Sidebar";
 import { useTheme } from "./theme";

@@ -168,6 +168,14 @@ export function usePagedRead<Page, Row>(
     return { ...query, data, rows, hasMore: query.hasNextPage, loadMore };
 }
 
+/** Loads further pages while they are wanted. */
+export function useNextPage(read: Partial<Pages<unknown>> | undefined, isWanted: boolean): void {
+    const isDue = isWanted && read?.hasMore && !read.isFetching && !read.error;
+    useEffect(() => {
+        if (isDue) read.loadMore?.();
+    }, [isDue, read?.data]);
+}
+
 /** Repeats all reads on the screen, or those whose key starts with `key`. */
 export function refresh(...key: unknown[]): Promise<void> {
     return queries.invalidateQueries({ queryKey: key });

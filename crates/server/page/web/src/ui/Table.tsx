@@ -11,7 +11,7 @@ import {
     useRef,
 } from "react";
 
-import { type Pages, type Read, absentService, isOutage, plural } from "../data";
+import { type Pages, type Read, absentService, isOutage, plural, useNextPage } from "../data";
 import { classes } from "./classes";
 import { Checkbox } from "./Form";
 import { releaseRows, useHeldRows } from "./heldRows";
@@ -230,14 +230,6 @@ function Scroller<Row>({
             )}
         </div>
     );
-}
-
-/** Loads further pages while they are wanted. */
-export function useNextPage(read: RowsProps<unknown>["read"], isWanted: boolean): void {
-    const isDue = isWanted && read?.hasMore && !read.isFetching && !read.error;
-    useEffect(() => {
-        if (isDue) read.loadMore?.();
-    }, [isDue, read?.data]);
 }
 
 function trackOf(width: number | string = "1fr"): string {

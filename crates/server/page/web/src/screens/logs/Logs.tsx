@@ -3,20 +3,19 @@
 import { type Container, Container_State as State, ListServicesRequest_View as View } from "conclave-client/api";
 import { Archive, Box, Radio } from "lucide-react";
 
-import { can, cli, formatDateTime, operands, shortName, useCall, usePages, useParam, useRoom } from "../../data";
 import {
-    Badge,
-    Card,
-    type Column,
-    Columns,
-    CopyCommand,
-    Facts,
-    Loaded,
-    Section,
-    Stack,
-    Table,
+    can,
+    cli,
+    formatDateTime,
+    operands,
+    shortName,
+    useCall,
     useNextPage,
-} from "../../ui";
+    usePages,
+    useParam,
+    useRoom,
+} from "../../data";
+import { Badge, Card, type Column, Columns, CopyCommand, Facts, Loaded, Section, Stack, Table } from "../../ui";
 import { Named } from "../records/Records";
 import { ContainerLog, DownloadLog, FROM_ENGINE, LogText } from "./ContainerLog";
 import { Entries } from "./Entries";

@@ -3,7 +3,7 @@
 import { type LucideIcon, Pause, Play, Trash2 } from "lucide-react";
 import { type ReactNode, useMemo, useState } from "react";
 
-import { type Pages, type Time, formatDateTime, setParams, useParam } from "../../data";
+import { type Pages, type Time, formatDateTime, setParams, useNextPage, useParam } from "../../data";
 import {
     Action,
     Ago,
@@ -20,7 +20,6 @@ import {
     Section,
     Split,
     Table,
-    useNextPage,
 } from "../../ui";
 
 /** These records cause no events in the room. */

@@ -13,6 +13,7 @@ import {
     paths,
     plural,
     raw,
+    useNextPage,
     usePages,
     useRead,
     useRoom,
@@ -30,7 +31,6 @@ import {
     Section,
     ValueView,
     useHeldRows,
-    useNextPage,
 } from "../../ui";
 import { EditEntry } from "./EditEntry";
 import { readEntry } from "./entries";
