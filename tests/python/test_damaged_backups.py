@@ -152,7 +152,11 @@ def test_lost_database_is_left_out_and_a_vanished_repository_is_noticed(cluster)
     cluster.sh("conclave backup create; mv backups unmounted; mkdir backups")
     cluster.sh.refused("conclave backup create", "mount its disk")
     cluster.sh("conclave backup create --new-repository")
-    max((cluster.sh.folder / "backups/parts").rglob("*"), key=os.path.getsize).unlink()
-    assert "databases/shop" in cluster.restore("--output json --accept-losses")
+    # The database's snapshot leaves a replaced copy of the blob, whose loss costs nothing. Any large part may be of it.
+    for part in list((cluster.sh.folder / "backups/parts").glob("*/*")):
+        if part.stat().st_size > MIB // 8:
+            part.unlink()
+    report = json.loads(cluster.restore("--output json --accept-losses"))
+    assert [(loss["room"], loss["path"]) for loss in report["lost"]] == [("lab", "databases/shop")]
     cluster.add_table_server()
     assert [database["name"] for database in cluster.sh.json("conclave room sql list lab")] == ["small"]
