@@ -15,6 +15,7 @@ from weakref import WeakValueDictionary
 
 from conclave import errors, v1
 from conclave._pages import MAX_PAGE_SIZE, pages
+from conclave._snapshots import Snapshots
 from conclave._unknown_fields import with_unknown_fields
 from conclave._values import T, decode
 from conclave._writes import CONTENT_TYPE
@@ -149,10 +150,10 @@ class State:
     async def watch(self, prefix: str = "", type: type[T] | None = None) -> AsyncGenerator[dict[str, T]]:
         """Yields the values under a prefix in the order of their full keys: now, and after each change.
 
-        A watcher that has missed more changes than the room keeps continues with the present values.
+        Each dictionary is the caller's own. A watcher that has missed more changes than the room keeps continues with
+        the present values.
         """
-        values: dict[str, T] = {}
-        has_new_key = False
+        values = Snapshots[T]({})
         request = v1.WatchEntriesRequest(parent=self._room.path, prefix=prefix)
         async with aclosing(self._room.raw.watch_entries(request)) as stream:
             snapshot: dict[str, T] = {}
@@ -164,16 +165,13 @@ class State:
                             part = event.entry_snapshot
                             snapshot = snapshot if part.part else {}
                             snapshot.update((entry.key, _value(entry, type)) for entry in part.entries)
-                            values = values if part.more else snapshot
+                            values = values if part.more else Snapshots(snapshot)
                         elif event.entry_change.HasField("entry"):
-                            has_new_key |= event.entry_change.key not in values
-                            values[event.entry_change.key] = _value(event.entry_change.entry, type)
+                            values.put(event.entry_change.key, _value(event.entry_change.entry, type))
                         else:
-                            values.pop(event.entry_change.key, None)
+                            values.delete(event.entry_change.key)
                     if not event.entry_snapshot.more:
-                        values = {key: values[key] for key in sorted(values)} if has_new_key else values
-                        has_new_key = False
-                        yield dict(values)
+                        yield values.take()
 
     def _name(self, key: str) -> str:
         return f"{self._room.path}/state/{key}"

@@ -1,6 +1,11 @@
-// A map in the order of its keys. A new key costs only the entries after it, so appending stays cheap.
+// A map in the order of its keys.
+//
+// Placing a key costs the entries after it, so a large map does that only when the program iterates over it.
 
 import { compareKeys } from "../values.js";
+
+/** Up to this size, the order also holds for `structuredClone`, which calls no method of the map. */
+const MAX_EAGER_ENTRIES = 256;
 
 export class Ordered<T> {
     readonly map = new Map<string, T>();
@@ -8,13 +13,29 @@ export class Ordered<T> {
     #keys: string[] = [];
     #added: string[] = [];
 
+    constructor() {
+        // A subclass would not be deeply equal to a `Map`.
+        for (const name of ["keys", "values", "entries", "forEach", Symbol.iterator] as const) {
+            const value = (...given: unknown[]): unknown => {
+                this.#sort();
+                return Reflect.apply(Map.prototype[name], this.map, given);
+            };
+            Object.defineProperty(this.map, name, { value });
+        }
+    }
+
     set(key: string, value: T): void {
         if (!this.map.has(key)) this.#added.push(key);
         this.map.set(key, value);
     }
 
+    /** Ends a series of changes. Sorts if that costs little for each new key, which also bounds their list. */
+    settle(): void {
+        if (this.map.size <= MAX_EAGER_ENTRIES + this.#added.length) this.#sort();
+    }
+
     /** Moves the new keys to their places. */
-    sort(): void {
+    #sort(): void {
         const moved = this.#added.splice(0).sort(compareKeys);
         const [first] = moved;
         if (first === undefined) return;

@@ -54,7 +54,7 @@ export async function* watchEntries<T>(
                 else copy.delete(key);
             }
             changes.clear();
-            ordered.sort();
+            ordered.settle();
             hasNews = false;
             yield copy;
         }

@@ -42,6 +42,24 @@ export default {
         equal([...(await next(watch)).keys()], await all(room.state.list(), "key"));
     },
 
+    async "a new key moves no entry of a large watch until the program asks for the order"({ room }) {
+        const keys = range(400).map((n) => `k/${1000 + n}`);
+        await Promise.all(keys.map((key) => room.state.put(key, key)));
+        const watch = room.state.watch();
+        const values = await next(watch);
+        let moves = 0;
+        values.delete = (key) => (moves++, Map.prototype.delete.call(values, key));
+        const visited = (list) => (values.forEach((value) => list.push(value)), list);
+        const reads = [values.keys, values.values, () => new Map(values).keys(), () => visited([])];
+        for (const [index, read] of [...reads, () => new Map(values.entries()).keys()].entries()) {
+            keys.unshift(`a/${9 - index}`);
+            await room.state.put(keys[0], keys[0]);
+            moves = 0;
+            equal([(await next(watch)).get(keys[0]), values.size, moves], [keys[0], keys.length, 0]);
+            equal([...read.call(values)], keys);
+        }
+    },
+
     async "concurrent updates all count"({ room, other }) {
         await Promise.all(range(10).map((index) => (index % 2 ? room : other).state.update("count", (n = 0) => n + 1)));
         equal(await room.state.get("count"), 10);
