@@ -1,10 +1,13 @@
 """fsspec's own tests for file systems, and what they leave out."""
 
 import pickle
+from collections import Counter
 
 import fsspec
 import pytest
 from fsspec.tests import abstract
+
+from conclave._connection import Connection
 
 
 class TestFileSystem(
@@ -86,3 +89,57 @@ class TestFileSystem(
         assert fs.cat(named) == fs.cat(f"{fs_path}/copy") == (tmp_path / "got").read_bytes() == b"named"
         fs.rm(named)
         assert fs.find(fs_path) == [f"{fs_path}/copy", f"{fs_path}/r1.pdf"]
+
+    def test_folder_takes_a_commit_for_many_files_and_one_read_for_each(self, fs, fs_path, tmp_path, monkeypatch):
+        files = {f"{n % 7}/{n}.txt": b"%d" % n for n in range(130)} | {"z/empty": b"", "z/large": bytes(300_000)}
+        write_files(tmp_path / "up", files)
+        calls, call, in_flight = Counter(), Connection.call, []
+
+        async def counted(self, method, *more, **options):
+            calls[method.partition(".")[2]] += 1
+            calls["rounds"] += not in_flight
+            in_flight.append(method)
+            try:
+                return await call(self, method, *more, **options)
+            finally:
+                in_flight.pop()
+
+        monkeypatch.setattr(Connection, "call", counted)
+        progress = fsspec.Callback()
+        fs.put(str(tmp_path / "up"), f"{fs_path}/a", recursive=True, callback=progress, metadata={"by": "ada"})
+        assert (calls["Commit"], calls["PutFile"], progress.value, progress.size) == (2, 0, 132, 132)
+        calls.clear()
+        fs.get(f"{fs_path}/a", str(tmp_path / "down"), recursive=True)
+        assert calls["ReadFile"] == len(files) and calls["GetFile"] < 5 and calls["rounds"] < 20
+        assert {path: (tmp_path / "down" / path).read_bytes() for path in files} == files
+        details = fs.info(f"{fs_path}/a/0/0.txt")
+        assert (details["content_type"], details["metadata"]) == ("text/plain", {"by": "ada"})
+
+    def test_put_names_the_file_that_fails_and_waits_for_a_transaction(self, fs, fs_path, tmp_path):
+        write_files(tmp_path, dict.fromkeys("abc", b"new"))
+        fs.pipe(f"{fs_path}/one/b/x", b"old")
+        with pytest.raises(FileExistsError, match="one/b"):
+            fs.put(f"{tmp_path}/", f"{fs_path}/one", recursive=True)
+        fs.pipe(f"{fs_path}/two/b", b"old")
+        with pytest.raises(FileExistsError):
+            fs.put(f"{tmp_path}/", f"{fs_path}/two", recursive=True, mode="create")
+        assert fs.cat(fs.find(f"{fs_path}/two")) == {f"{fs_path}/two/a": b"new", f"{fs_path}/two/b": b"old"}
+        with fs.transaction:
+            fs.put(f"{tmp_path}/", f"{fs_path}/three", recursive=True)
+            assert fs.find(f"{fs_path}/three") == []
+        assert len(fs.find(f"{fs_path}/three")) == 3
+
+    def test_get_copies_the_whole_of_a_file_that_has_grown_since_the_listing(self, fs, fs_path, tmp_path):
+        class Growing(fsspec.Callback):
+            def set_size(self, _):
+                fs.pipe(f"{fs_path}/a/x", bytes(300_000))
+
+        fs.pipe(f"{fs_path}/a/x", b"small")
+        fs.get(f"{fs_path}/a/", str(tmp_path), recursive=True, callback=Growing())
+        assert (tmp_path / "x").read_bytes() == bytes(300_000)
+
+
+def write_files(folder, files):
+    for path, content in files.items():
+        (folder / path).parent.mkdir(parents=True, exist_ok=True)
+        (folder / path).write_bytes(content)

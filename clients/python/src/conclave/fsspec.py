@@ -9,16 +9,17 @@ from datetime import UTC, datetime
 from glob import has_magic
 from typing import Any
 
+from fsspec.callbacks import DEFAULT_CALLBACK
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 from fsspec.utils import other_paths
 
 from conclave import blocking, errors, v1
+from conclave._copies import MAX_COMMIT_WRITES, Copies
 from conclave._credential import Token
 from conclave._transport.base import Options
 from conclave.files import WriteOptions
 
 MAX_CACHED_ROOMS = 256
-MAX_COMMIT_WRITES = 128
 _ERROR_NUMBERS = {
     "FILE_NOT_FOUND": errno.ENOENT,
     "ROOM_NOT_FOUND": errno.ENOENT,
@@ -105,23 +106,7 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, **_: Any) -> list[str]:
         """Takes a path for a pattern only if nothing has exactly that name."""
-        if maxdepth is not None and maxdepth < 1:
-            raise ValueError("maxdepth must be at least 1")
-        found: set[str] = set()
-        for one in map(self._strip_protocol, _as_list(path)):
-            folders, depth = [one], maxdepth
-            if self._is_pattern(one):
-                matches = self.glob(one, maxdepth=maxdepth, detail=True)
-                found.update(matches)
-                folders = [name for name, details in matches.items() if details["type"] != "file"]
-                depth = maxdepth and maxdepth - 1
-            elif not recursive:
-                found.add(one)
-            for folder in folders if recursive and depth != 0 else ():
-                found.update(self.find(folder, depth, withdirs=True))
-        if not found:
-            raise FileNotFoundError(path)
-        return sorted(found)
+        return sorted(self._expand(path, recursive, maxdepth))
 
     def copy(
         self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, *more: Any, **options: Any
@@ -131,11 +116,35 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
             path1, path2 = [old for old, _ in pairs], [new for _, new in pairs]
         super().copy(path1, path2, recursive, maxdepth, *more, **options)
 
-    def get(self, rpath: Any, lpath: Any, recursive: bool = False, *more: Any, **options: Any) -> None:
+    def get(
+        self,
+        rpath: Any,
+        lpath: Any,
+        recursive: bool = False,
+        callback: Any = DEFAULT_CALLBACK,
+        maxdepth: int | None = None,
+        **options: Any,
+    ) -> None:
+        copies = Copies(self)
         if self._only_looks_like_pattern(rpath):
-            pairs = self._pairs(rpath, lpath, recursive, options.get("maxdepth"), os.path.isdir)
+            copies.expand_path(rpath, recursive, maxdepth)
+            pairs = self._pairs(rpath, lpath, recursive, maxdepth, os.path.isdir)
             rpath, lpath = [old for old, _ in pairs], [new for _, new in pairs]
-        super().get(rpath, lpath, recursive, *more, **options)
+        AbstractFileSystem.get(copies, rpath, lpath, recursive, maxdepth=maxdepth)
+        copies.download(callback, options)
+
+    def put(
+        self,
+        lpath: Any,
+        rpath: Any,
+        recursive: bool = False,
+        callback: Any = DEFAULT_CALLBACK,
+        maxdepth: int | None = None,
+        **options: Any,
+    ) -> None:
+        copies = Copies(self)
+        AbstractFileSystem.put(copies, lpath, rpath, recursive, maxdepth=maxdepth, **options)
+        copies.upload(callback, options)
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:
         """Moves the files that match at the start. Changes nothing if one would replace another of them."""
@@ -193,6 +202,26 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if mode == "rb" and file.details["type"] != "file":
             raise IsADirectoryError(errno.EISDIR, "cannot read a folder", path)
         return file
+
+    def _expand(self, path: Any, recursive: bool, maxdepth: int | None) -> dict[str, dict[str, Any]]:
+        """Returns the paths of `expand_path`, each with its details if a listing has shown them."""
+        if maxdepth is not None and maxdepth < 1:
+            raise ValueError("maxdepth must be at least 1")
+        found: dict[str, dict[str, Any]] = {}
+        for one in map(self._strip_protocol, _as_list(path)):
+            folders, depth = [one], maxdepth
+            if self._is_pattern(one):
+                matches = self.glob(one, maxdepth=maxdepth, detail=True)
+                found.update(matches)
+                folders = [name for name, details in matches.items() if details["type"] != "file"]
+                depth = maxdepth and maxdepth - 1
+            elif not recursive:
+                found.setdefault(one, {})
+            for folder in folders if recursive and depth != 0 else ():
+                found.update(self.find(folder, depth, withdirs=True, detail=True))
+        if not found:
+            raise FileNotFoundError(path)
+        return found
 
     def _is_pattern(self, path: str) -> bool:
         room = self._strip_protocol(path).lstrip("/").partition("/")[0]
