@@ -2,8 +2,10 @@
 
 import { timestampFromDate } from "@bufbuild/protobuf/wkt";
 
+import { ignoring } from "./errors.js";
 import type * as api from "./generated/api.js";
-import { RecordNotFound } from "./generated/errors.js";
+import { RecordNotFound, TooLarge } from "./generated/errors.js";
+import { ingestInParts } from "./memory/split.js";
 import { pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
 import type { Abortable } from "./waiting.js";
@@ -41,10 +43,12 @@ export interface Recalled {
 /** Each call is one transaction. */
 export class Memory {
     #raw: RoomContext["raw"];
+    #parent: string;
     #name: string;
 
     private constructor({ raw, parent }: RoomContext, name: string) {
         this.#raw = raw;
+        this.#parent = parent;
         this.#name = `${parent}/memories/${name}`;
     }
 
@@ -66,12 +70,17 @@ export class Memory {
         return this.#raw.ingestMemory({ name: this.#name, sources, extract }, { signal });
     }
 
-    /** Remembers files and folders of the room as they are now. `skippedFiles` has those without text. */
-    ingestFiles(
+    /**
+     * Remembers files and folders of the room as they are now. `skippedFiles` has those without text.
+     * More than one write can hold takes several transactions, whose responses are added up.
+     */
+    async ingestFiles(
         paths: string | readonly string[],
         { extract, signal }: Pick<IngestOptions, "extract" | "signal"> = {},
     ): Promise<api.IngestMemoryResponse> {
-        return this.#raw.ingestMemory({ name: this.#name, files: [paths].flat(), extract }, { signal });
+        const request = { name: this.#name, files: [paths].flat(), extract };
+        const whole = await this.#raw.ingestMemory(request, { signal }).catch(ignoring(TooLarge));
+        return whole ?? ingestInParts(this.#raw, this.#parent, request, { signal });
     }
 
     /** Returns the best entities among those that meet all filters. */

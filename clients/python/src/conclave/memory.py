@@ -2,11 +2,13 @@
 
 import json
 from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
 from conclave import errors, v1
+from conclave._ingests import SplitIngest
 from conclave._pages import pages
 lazy from conclave.room import Room
 
@@ -26,6 +28,7 @@ class Memory:
     """Each call is one transaction. A `datetime` without a zone is local time."""
 
     def __init__(self, room: Room, name: str) -> None:
+        self._room = room
         self._raw = room.raw
         self._path = f"{room.path}/memories/{name}"
 
@@ -44,8 +47,16 @@ class Memory:
         return await self._raw.ingest_memory(v1.IngestMemoryRequest(name=self._path, sources=[given], extract=extract))
 
     async def ingest_files(self, *paths: str, extract: bool = False) -> v1.IngestMemoryResponse:
-        """Remembers files and folders of the room as they are now. `skipped_files` has those without text."""
-        return await self._raw.ingest_memory(v1.IngestMemoryRequest(name=self._path, files=paths, extract=extract))
+        """Remembers files and folders of the room as they are now. `skipped_files` has those without text.
+
+        More than one write can hold takes several transactions, whose responses are added up.
+        """
+        with suppress(errors.TooLarge):
+            return await self._raw.ingest_memory(v1.IngestMemoryRequest(name=self._path, files=paths, extract=extract))
+        split = SplitIngest(self._room, self, extract=extract)
+        for path in paths:
+            await split.add(path)
+        return split.total
 
     async def recall(
         self,

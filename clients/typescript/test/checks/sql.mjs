@@ -1,4 +1,4 @@
-import { RecordNotFound, SqlConstraint, SqlInvalid } from "conclave-client";
+import { RecordNotFound, SqlConstraint, SqlInvalid, TooLarge } from "conclave-client";
 
 import { all, equal, fails, next, range, until } from "./support.mjs";
 
@@ -79,6 +79,21 @@ export default {
         equal((await tables.describe("t")).indexes.length, 1);
         await tables.drop("t");
         await fails(tables.describe("t"), RecordNotFound);
+    },
+
+    async "a folder above the limits of one write is ingested in parts"({ room }) {
+        const memory = await room.memory("m", { create: true });
+        // Blanks count against the limit, and cost no time.
+        const padded = (text, bytes) => text.padEnd(bytes, " ");
+        for (const name of ["a", "a*"]) await room.files.write(`d/${name}`, name);
+        await memory.ingestFiles("d");
+        await room.files.delete("d/a*");
+        const files = { b: padded("tea", 1_100_000), c: padded("rice", 1_100_000), d: "\0", e: padded("x", 2_100_000) };
+        for (const [name, text] of Object.entries(files)) await room.files.write(`d/${name}`, text);
+        const { sourceCount, skippedFiles } = await memory.ingestFiles("/d/");
+        equal([sourceCount, Object.keys(skippedFiles)], [3n, ["d/d", "d/e"]]);
+        equal(await all(memory.sources()), ["files/d/a", "files/d/b", "files/d/c"]);
+        await fails(memory.ingestFiles("d/e"), TooLarge);
     },
 
     async "a memory recalls with filters and forgets a source"({ room }) {
