@@ -1,6 +1,6 @@
 // The tables of a room.
 
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { fromBinary } from "@bufbuild/protobuf";
 
 import {
     CreateTableRequest_Mode as Mode,
@@ -8,13 +8,13 @@ import {
     type TableData,
     TableIndex_Kind as Kind,
     TableIndex_Metric as Metric,
-    TableRecordsSchema,
+    TableValueSchema,
 } from "./generated/api.js";
 import { Internal } from "./generated/errors.js";
 import { pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
+import { decodeRecords, encodeRecords, encodeTableValue } from "./sql/records.js";
 import { discard } from "./sql/results.js";
-import { decodeRecord, encodeRecord, encodeTableValue } from "./sql/values.js";
 import { concat } from "./values.js";
 import type { Abortable } from "./waiting.js";
 
@@ -157,9 +157,8 @@ export class Tables {
 
     async #data(rows: Iterable<object>, options?: Abortable) {
         const { raw, parent } = this.#ctx;
-        const records = Array.from(rows, encodeRecord);
-        if (records.length === 0) return undefined;
-        const data = toBinary(TableRecordsSchema, create(TableRecordsSchema, { records }));
+        const data = encodeRecords(rows);
+        if (data.length === 0) return undefined;
         if (data.length <= INLINE_BYTES) return { format: FORMAT, data };
         let spool = "";
         for (let index = 0; index * INLINE_BYTES < data.length; index++) {
@@ -182,7 +181,7 @@ export class Tables {
                     if (chunk.data.length === 0) throw new Internal("the result is shorter than its parts");
                     unread = concat([unread, chunk.data]);
                 }
-                yield* fromBinary(TableRecordsSchema, unread.subarray(0, size)).records.map(decodeRecord) as T[];
+                yield* decodeRecords(unread.subarray(0, size)) as T[];
                 unread = unread.subarray(size);
             }
         } finally {
@@ -194,7 +193,7 @@ export class Tables {
         if (typeof given !== "object") throw new TypeError("parameters must be an array or an object");
         const parameters = Object.entries(given).map(([name, value], index) => ({
             name: Array.isArray(given) ? `${index + 1}` : name,
-            value: encodeTableValue(value),
+            value: fromBinary(TableValueSchema, encodeTableValue(value)),
         }));
         return { parent: this.#ctx.parent, sql, parameters, format: FORMAT };
     }

@@ -6,7 +6,7 @@ from typing import Any, Literal, TypedDict, Unpack
 
 from conclave import _frames, _spools, v1
 from conclave._pages import pages
-from conclave._table_values import decode_records, encode_record
+from conclave._table_values import decode_records, encode_record, encode_records
 from conclave.database import Row
 lazy from conclave.room import Room
 
@@ -138,7 +138,7 @@ class Tables:
         if isinstance(rows, _frames.Frame):
             format, data = "arrow", _frames.encode(rows)
         else:
-            format, data = FORMAT, v1.TableRecords(records=map(encode_record, rows)).SerializeToString()
+            format, data = FORMAT, encode_records(rows)
         if len(data) > INLINE_BYTES:
             return v1.TableData(format=format, spool=await _spools.upload(self._room, data))
         return v1.TableData(format=format, data=data) if data else None
