@@ -117,7 +117,7 @@ async def test_retry_repeats_the_appends_of_its_finished_steps_and_no_others(roo
     assert "".join(calls) == "abcbc"
 
 
-async def test_step_runs_again_if_it_cannot_keep_its_appends(room):
+async def test_step_that_cannot_keep_its_appends_runs_once_and_fails_the_restarted_stream(room, caplog):
     async def handle(job, tx):
         tokens = asyncio.Queue()
 
@@ -133,7 +133,10 @@ async def test_step_runs_again_if_it_cannot_keep_its_appends(room):
 
     await room.queue("q").submit(None)
     await room.queue("q").work(handle, limit=2)
-    assert await text_of(room.stream("a").follow()) == "a" + "b" * 300_000
+    with pytest.raises(conclave.StreamFailed, match="could not repeat"):
+        await text_of(room.stream("a").follow())
+    assert (await room.stream("a").read()).text == ""
+    assert "callbacks of the step 'pump'" in caplog.text and "large output of the step 'large'" in caplog.text
 
 
 async def test_step_that_swallows_its_cancellation_is_not_kept(room):

@@ -2,11 +2,16 @@
 
 from typing import Any, assert_type
 
-from conclave import Job, Room, Transaction, blocking
+from conclave import Job, JobCancelled, JobFailed, Room, Transaction, blocking
 
 
 async def asynchronous(room: Room) -> None:
-    async def handle(job: Job[int], tx: Transaction) -> None: ...
+    async def handle(job: Job[int], tx: Transaction) -> None:
+        child = await job.spawn("a", "b", 1, delay=1)
+        assert_type(await child.result(str), str)
+        assert_type(await job.join([child], str), list[str | JobFailed | JobCancelled])
+        assert_type(await job.wait_for("a", type=bool), bool)
+        await job.spawn("a", "b", 1, message_id="a")  # type: ignore[call-arg]
 
     assert_type(await room.state.get("a", int), int | None)
     assert_type(await room.state.get("a"), Any | None)

@@ -17,8 +17,10 @@ from conclave.errors import (
     Retry,
     SignedOut,
     StreamFailed,
+    WaitTimedOut,
 )
-from conclave.jobs import Job, JobHandle, JobStatus
+from conclave.handles import JobHandle, JobStatus, JobStep
+from conclave.jobs import Child, DeadLetter, Job
 from conclave.lock import Lock
 from conclave.memory import Memory, Recalled
 from conclave.messages import Message
@@ -31,10 +33,12 @@ from conclave.tokens import sign_token
 from conclave.transaction import Transaction
 
 __all__ = [
+    "Child",
     "Client",
     "ConclaveError",
     "ConditionFailed",
     "Database",
+    "DeadLetter",
     "Entry",
     "HistoryGap",
     "Job",
@@ -42,6 +46,7 @@ __all__ = [
     "JobFailed",
     "JobHandle",
     "JobStatus",
+    "JobStep",
     "Lock",
     "LockLost",
     "Memory",
@@ -61,6 +66,7 @@ __all__ = [
     "Stream",
     "StreamFailed",
     "Transaction",
+    "WaitTimedOut",
     "connect",
     "errors",
     "room_name",

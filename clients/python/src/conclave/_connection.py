@@ -185,7 +185,7 @@ class Attempts:
         if self._connection.links.is_closed:
             raise errors.Closed("the client is closed")
         self.token = await self._connection.credential.get()
-        metadata = (("authorization", f"Bearer {self.token}"), *_tracing.headers().items())
+        metadata = (("authorization", f"Bearer {self.token}"), *_tracing.metadata().items())
         return await self._connection.links.get(metadata), metadata
 
     async def open(self, path: str, request: bytes | None) -> Stream:

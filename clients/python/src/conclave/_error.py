@@ -11,6 +11,7 @@ class ConclaveError(Exception):
     #: True if the same request may succeed in a moment.
     is_transient = False
     _resume_token = b""
+    _is_hopeless = False
 
     def __init__(self, message: str, /, **metadata: str) -> None:
         super().__init__(message)
@@ -20,3 +21,9 @@ class ConclaveError(Exception):
 
     def __str__(self) -> str:
         return f"{self.message}. {self.remedy}" if self.remedy else self.message
+
+
+def hopeless[E: ConclaveError](error: E) -> E:
+    """Marks an error that every further attempt would meet. Unless the handler catches it, its job fails at once."""
+    error._is_hopeless = True
+    return error

@@ -39,6 +39,9 @@ class Lease:
     def held(self) -> Held:
         return self.place.path, self.delivery.id
 
+    def renew_now(self) -> None:
+        self.renew_time = 0
+
     def prolong(self, seconds: float) -> None:
         now = time.monotonic()
         self.renew_time = now + seconds / RENEWALS_PER_LEASE

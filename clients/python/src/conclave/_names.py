@@ -1,6 +1,7 @@
 """Derives the names of rooms from an application's ids. This is a data format, which docs/applications.md defines."""
 
 import hashlib
+import logging
 import re
 
 from conclave.errors import FieldInvalid
@@ -10,6 +11,10 @@ MAX_ID_BYTES = 512
 _NAME = re.compile(r"(?:rooms/)?([a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?)")
 _START = re.compile(r"[a-z0-9][a-z0-9-]*|")
 _MARK = "0z0"
+#: Number of characters of its start that the name of an id in a group keeps.
+_KEPT_OF_GROUP = 12
+#: One warning is enough for a process, which may sign a token for each user.
+_warned: set[str] = set()
 
 
 def room_name(id: str) -> str:
@@ -19,16 +24,30 @@ def room_name(id: str) -> str:
     if valid := _NAME.fullmatch(id):
         return valid[1]
     group, slash, _ = id.partition("/")
-    return _hashed(group, 12, 24) + _hash(id)[:24] if slash else _hashed(id, 28, 32)
+    return _hashed(group, _KEPT_OF_GROUP, 24) + _hash(id)[:24] if slash else _hashed(id, 28, 32)
 
 
 def name_prefix(prefix: str) -> str:
     if _START.fullmatch(prefix):
+        check_start(prefix)
         return prefix
     if not re.fullmatch("[^/]*/", prefix):
         rule = "must be the start of a name, such as `chat-`, or of ids up to their first slash, such as `Org:42/`"
         raise FieldInvalid(f"the prefix {prefix!r} {rule}", field="prefix", rule=rule)
-    return _hashed(prefix[:-1], 12, 24)
+    return _hashed(prefix[:-1], _KEPT_OF_GROUP, 24)
+
+
+def check_start(prefix: str) -> None:
+    """Warns if the start of names is longer than what the names of ids in a group keep."""
+    if len(prefix) > _KEPT_OF_GROUP and _MARK not in prefix and not _warned:
+        _warned.add(prefix)
+        logging.getLogger("conclave").warning(
+            "`%s*` misses ids with a slash, whose names keep only %d characters: use `%s*`, or a group such as `%s/*`",
+            prefix,
+            _KEPT_OF_GROUP,
+            prefix[:_KEPT_OF_GROUP],
+            prefix,
+        )
 
 
 def is_alias(id: str) -> bool:

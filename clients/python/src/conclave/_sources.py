@@ -24,7 +24,9 @@ class Place:
 
     def __init__(self, raw: Raw, room: str, uid: str, queue: str, open_room: Callable[[], Room]) -> None:
         self.path = f"{room}/queues/{queue}"
-        self.key_prefix = f"{uid}/{queue}/"
+        self.raw = raw
+        self.uid = uid
+        self.queue = queue
         self.commit = functools.partial(_commit, raw, room, self.path)
         self.commits: Batches[Finished, None] = Batches(self.commit, MAX_JOB_WRITES, MAX_COMMITS_IN_FLIGHT)
         self.running = 0

@@ -17,6 +17,7 @@ from conclave._shapes import Shape
 from conclave.errors import WrongType
 
 T = TypeVar("T", default=Any)
+R = TypeVar("R", default=Any)
 JSON = "application/json"
 BYTES = "application/octet-stream"
 MAX_CACHED_TYPES = 256

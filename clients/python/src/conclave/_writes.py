@@ -1,7 +1,7 @@
 """Builds the requests that single calls and transactions share."""
 
 from collections.abc import Mapping
-from typing import Protocol, TypedDict
+from typing import Protocol, TypedDict, cast
 
 from conclave import _tracing, errors, v1
 from conclave._values import JSON, duration, encode
@@ -11,7 +11,7 @@ TEXT = "text/plain"
 CONTENT_TYPE = "content-type"
 
 
-class SendOptions(TypedDict, total=False):
+class ItemOptions(TypedDict, total=False):
     """Options of a queue item. Times are seconds."""
 
     #: 0 (the default) to 9 (delivered first).
@@ -20,11 +20,16 @@ class SendOptions(TypedDict, total=False):
     ttl: float
     #: Items of one group are delivered one at a time, in order.
     group: str
+    headers: Mapping[str, str]
+    #: Time for which the result is kept after the job's end. `submit` and `spawn` have a default of one day.
+    keep_result: float
+
+
+class SendOptions(ItemOptions, total=False):
+    """Options of an item that is not a child."""
+
     #: The queue skips an item whose id it has seen within its deduplication window.
     message_id: str
-    headers: Mapping[str, str]
-    #: Time for which the result is kept after the job's end. `submit` has a default of one day.
-    keep_result: float
 
 
 class Attempt(Protocol):
@@ -41,7 +46,7 @@ def fence(job: Attempt | None) -> v1.JobAttempt | None:
     return None if job is None else v1.JobAttempt(job=job.id, attempt=job.attempt)
 
 
-def item(value: object, options: SendOptions) -> v1.NewItem:
+def item(value: object, options: SendOptions | ItemOptions) -> v1.NewItem:
     if unknown := options.keys() - SendOptions.__optional_keys__:
         raise TypeError(f"send() has no argument {min(unknown)!r}")
     body, content_type = encode(value)
@@ -53,7 +58,7 @@ def item(value: object, options: SendOptions) -> v1.NewItem:
         delay=duration(options.get("delay")),
         time_to_live=duration(options.get("ttl")),
         group=options.get("group"),
-        message_id=options.get("message_id"),
+        message_id=cast(SendOptions, options).get("message_id"),
         keep_result=duration(options.get("keep_result")),
     )
 

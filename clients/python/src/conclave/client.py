@@ -9,7 +9,7 @@ from conclave import errors, v1
 from conclave._connection import Connection
 from conclave._credential import Token
 from conclave._generated.raw import Raw
-from conclave._names import ID_ANNOTATION, name_prefix
+from conclave._names import ID_ANNOTATION, check_start, name_prefix
 from conclave._pages import pages
 from conclave._transport.base import Options
 from conclave._values import T
@@ -60,6 +60,7 @@ class Client:
         A shard that is down fails the listing. With `on_unreachable`, that function gets its name instead.
         """
         prefix = name_prefix(prefix) if prefix.endswith("/") else prefix
+        check_start(prefix)
         request = v1.ListRoomsRequest(name_prefix=prefix, return_partial_success=on_unreachable is not None)
         async for page in pages(self.raw.list_rooms, request):
             if on_unreachable is not None:
@@ -71,6 +72,10 @@ class Client:
     def queue(self, name: str, type: type[T] | None = None, *, rooms: str = "") -> Pool[T]:
         """Returns the queues of this name in `rooms`, such as `chat-*`. Default: all rooms of the token."""
         return Pool(self._connection, name, type, rooms)
+
+    async def pools(self) -> list[v1.PoolSettings]:
+        """Returns the settings of all pools that have any."""
+        return [*(await self.raw.list_pool_settings(v1.ListPoolSettingsRequest())).settings]
 
     async def close(self) -> None:
         """Saves the open documents, leaves all rooms, and ends running calls with `Closed`."""

@@ -50,6 +50,22 @@ class JobCancelled(ConclaveError):
     """The job was cancelled, which also ends its streams."""
 
 
+class WaitTimedOut(ConclaveError):
+    """No signal came within the `timeout` of `Job.wait_for`."""
+
+
+class StepFailed(ConclaveError):
+    """Stands in for a step's stored failure whose class cannot be made again. `metadata["type"]` names that class."""
+
+    remedy = "The failure stays stored: catch StepFailed too, or raise an exception of your own in the step."
+
+
+class Deadlock(ConclaveError):
+    """All handlers of a worker await `JobHandle.result` of jobs that need that worker."""
+
+    remedy = "Start those jobs with job.spawn, whose waits free the slot."
+
+
 class StreamFailed(ConclaveError):
     """The stream was closed with an error, or its job has failed."""
 
@@ -67,8 +83,14 @@ class Reject(Exception):
 
 
 class Retry(Exception):
-    """Raised by a handler to fail this attempt, and to start the next one after `delay` seconds."""
+    """Raised by a handler to fail this attempt, and to start the next one after `delay` seconds.
 
-    def __init__(self, reason: str, delay: float) -> None:
+    With `spare`, the attempt does not count towards `max_attempts`, up to 100 times for a job.
+    """
+
+    spare = False
+
+    def __init__(self, reason: str, delay: float, *, spare: bool = False) -> None:
         super().__init__(reason)
         self.delay = delay
+        self.spare = spare

@@ -4,7 +4,7 @@ import asyncio
 import functools
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
-from typing import Any, Unpack
+from typing import Any, TypedDict, Unpack
 from weakref import WeakValueDictionary
 
 from conclave import _sigterm, errors, v1
@@ -16,6 +16,21 @@ from conclave._values import T, duration
 from conclave.jobs import Job
 from conclave.room import Room
 from conclave.worker import Handler, Worker, WorkOptions
+
+
+class PoolOptions(TypedDict, total=False):
+    """Settings of the queues of one name in all rooms of a project. `None` removes a setting."""
+
+    #: This and the two pauses, in seconds, apply in the rooms that have no setting of their own.
+    max_attempts: int | None
+    backoff: float | None
+    max_backoff: float | None
+    #: Number of jobs that all workers together may hold. Parked jobs do not count.
+    concurrency: int | None
+    #: The same for each group of rooms, such as `Org:42` for the id `Org:42/Chat_7`.
+    per_group: int | None
+    #: Number of deliveries in any second.
+    per_second: int | None
 
 
 class Pool[T = Any]:
@@ -39,12 +54,33 @@ class Pool[T = Any]:
             await Worker(self, handler, Job, **options).run(stop or asyncio.Event())
 
     async def describe(self, *, partial: bool = False) -> v1.GetPoolResponse:
-        """Returns the backlog, and the age of its oldest item.
+        """Returns the backlog, the age of its oldest item, and the `demand` for an autoscaler.
 
         A shard that is down fails the call. With `partial`, the answer names it in `unreachable` instead.
         """
         request = v1.GetPoolRequest(name=self.path, rooms=self._rooms, return_partial_success=partial)
         return await self._raw.get_pool(request)
+
+    async def configure(self, **options: Unpack[PoolOptions]) -> v1.PoolSettings:
+        """Changes the given settings for all rooms of the project, whatever this handle's `rooms`."""
+        if unknown := options.keys() - PoolOptions.__optional_keys__:
+            raise TypeError(f"configure() has no argument {min(unknown)!r}")
+        values: dict[str, Any] = {**options}
+        for name, value in values.items():
+            if name.endswith("backoff"):
+                values[name] = duration(value)
+            elif value is not None and not (isinstance(value, int) and 0 <= value < 1 << 32):
+                raise errors.FieldInvalid(f"{name} must be a positive whole number, or None to remove it", field=name)
+        mask = {"paths": [*values]}
+        request = v1.ConfigurePoolRequest(name=self.path, settings=v1.PoolSettings(**values), update_mask=mask)
+        return (await self._raw.configure_pool(request)).settings
+
+    async def settings(self) -> v1.PoolSettings:
+        return (await self._raw.get_pool_settings(v1.GetPoolSettingsRequest(name=self.path))).settings
+
+    async def reset(self) -> None:
+        """Removes all settings."""
+        await self._raw.delete_pool_settings(v1.DeletePoolSettingsRequest(name=self.path))
 
     async def _consume(
         self, consumer: str, window: int, lease: float | None

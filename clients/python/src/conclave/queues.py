@@ -14,7 +14,8 @@ from conclave._leases import MAX_BATCH_ITEMS
 from conclave._pages import pages
 from conclave._sources import Held, Place
 from conclave._values import T, duration
-from conclave.jobs import Job, JobHandle
+from conclave.handles import JobHandle
+from conclave.jobs import Job
 from conclave.worker import Handler, Worker, WorkOptions
 lazy from conclave.room import Room
 

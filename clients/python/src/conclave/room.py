@@ -17,7 +17,7 @@ from conclave._writes import TEXT
 from conclave.database import Database
 from conclave.documents import Documents
 from conclave.files import Files
-from conclave.jobs import JobHandle
+from conclave.handles import JobHandle, JobStep, job_step
 from conclave.lock import DEFAULT_TTL_SECONDS, Lock
 from conclave.memory import Memory
 from conclave.messages import Messages
@@ -66,6 +66,12 @@ class Room:
     def job(self, id: str) -> JobHandle:
         """Returns the handle of a job from `Queue.submit`."""
         return JobHandle(self, id)
+
+    async def waits(self) -> AsyncGenerator[JobStep]:
+        """Lists the open waits of the room's jobs, such as the approvals that are due."""
+        async for page in pages(self.raw.list_job_waits, v1.ListJobWaitsRequest(parent=self.path)):
+            for wait in page.waits:
+                yield job_step(wait, wait.job)
 
     def stream(self, path: str, content_type: str = TEXT) -> Stream:
         """Returns a stream. Writers append any values to one of `application/json`, and else text or bytes."""

@@ -3,11 +3,13 @@
 import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator
-from contextlib import aclosing, suppress
+from contextlib import AbstractAsyncContextManager, aclosing, nullcontext, suppress
 from dataclasses import dataclass, replace
 from typing import Any, Self
 
 from conclave import _tasks, _writes, errors, v1
+from conclave._error import hopeless
+from conclave._replay.run import Run
 from conclave._values import JSON, decode, duration
 from conclave.jobs import Job
 lazy from conclave.room import Room
@@ -113,6 +115,7 @@ class Writer:
         self.length = 0
         self._stream = stream
         self._job = job
+        self._run = job and job._run
         self._opening = opening
         self._follows_a_gap = False
         self._end: int | None = None
@@ -127,43 +130,78 @@ class Writer:
             raise errors.Closed("the writer is not open; use it inside its `with` block")
         await self._push(_writes.stream_data(value, self._stream._type))
 
-    async def _push(self, data: bytes) -> None:
-        self._note_in_steps(data)
+    async def _push(self, data: bytes, repeats: int | None = None) -> None:
+        if run := self._run:
+            await run.turns.enter()
+            data = data if run.admit(self._stream.path, self._opening, data, repeats) else b""
         step = max(len(data), 1) if _writes.is_json(self._stream._type) else MAX_APPEND_BYTES
         self._unsent.extend(data[start : start + step] for start in range(0, len(data), step))
         self._unsent_bytes += len(data)
         self.length += len(data)
         if self._sending is None or self._sending.done():
-            await self.flush()
+            await self._sent()
             self._sending = asyncio.create_task(self._drain())
+            if self._run:
+                self._sending.add_done_callback(self._run.turns.begin_work())
         await (self.flush() if self._unsent_bytes > MAX_APPEND_BYTES else asyncio.sleep(0))
 
     async def flush(self) -> None:
         """Waits until all appends are durable."""
+        async with self._awaited_call():
+            await self._sent()
+
+    async def _sent(self) -> None:
         if self._sending:
             await asyncio.shield(self._sending)
 
+    def _awaited_call(self) -> AbstractAsyncContextManager[None]:
+        return self._run.turns.awaited_call() if self._run else nullcontext()
+
     async def __aenter__(self) -> Self:
-        path, output = self._stream.path, self._job and self._job._output
+        async with self._awaited_call():
+            if self._job and self._run:
+                await self._open_for(self._job, self._run)
+            else:
+                await self._open(restart=False)
+        self._is_open = True
+        return self
+
+    async def _open(self, *, restart: bool) -> None:
         first = v1.AppendToStreamRequest()
         first.CopyFrom(self._opening)
-        if output and first.restart and path in output.written:
-            first.restart, self._follows_a_gap = False, path in output.broken
+        first.restart = restart
         opened = await self._send(first)
         self.length = opened.end_offset - opened.start_offset
-        self._is_open = True
-        if output:
-            output.broken.add(path)
-            output.open_writers[path] = self
-            for step in output.enclosing() if first.restart else []:
-                step.appends.pop(path, None)
-            self._note_in_steps(b"")
-        return self
+
+    async def _open_for(self, job: Job[Any], run: Run) -> None:
+        path, output = self._stream.path, run.output
+        is_continued = path in output.written or (path in output.kept and run.is_muted)
+        restart = self._opening.restart and not is_continued
+        self._follows_a_gap = self._opening.restart and path in output.written and path in output.broken
+        try:
+            await self._open(restart=restart)
+        except errors.StreamClosed as error:
+            error.remedy = "Give each job a path of its own, as with job.id, or delete the stream first."
+            hopeless(error)
+            raise
+        if not is_continued:
+            output.kept.discard(path)
+            output.cut -= {path} if restart else set()
+            # Only a job that has parked finds data after a restart, and parking is an uncounted attempt.
+            if self.length and job.delivery.uncounted_attempts:
+                await run.turns.load()
+                output.kept.add(path)
+        output.broken.add(path)
+        output.open_writers[path] = self
+        for step in output.enclosing() if restart else []:
+            step.appends.pop(path, None)
+            step.marks.pop(path, None)
+        output.note(path, self._opening, b"")
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         self._is_open = False
-        if self._job:
-            self._job._output.open_writers.pop(self._stream.path, None)
+        if self._run:
+            self._run.output.open_writers.pop(self._stream.path, None)
         if kind:
             return await self._give_up()
         try:
@@ -171,23 +209,11 @@ class Writer:
         except BaseException:
             await self._give_up()
             raise
-        if not self._job:
+        if not self._run:
             await self._stream.close()
         elif not self._follows_a_gap:
-            self._job._output.broken.discard(self._stream.path)
-            self._job._output.written.add(self._stream.path)
-
-    def _note_in_steps(self, data: bytes) -> None:
-        if not self._job:
-            return
-        path, output = self._stream.path, self._job._output
-        # A resumed stream keeps its data by itself.
-        data = data if self._opening.restart else b""
-        for step in (steps := output.enclosing()):
-            step.appends.setdefault(path, (self._opening, bytearray()))[1].extend(data)
-        if data and not steps:
-            for step in output.running.copy():
-                step.is_unclear |= path in step.reachable
+            self._run.output.broken.discard(self._stream.path)
+            self._run.output.written.add(self._stream.path)
 
     async def _give_up(self) -> None:
         try:

@@ -1,43 +1,31 @@
 """Runs a handler for the items of a queue or a pool.
 
-A delivery waits for a free slot, runs in a task of its own, and is then settled by a commit or a nack.
-Invariant: the writes of a job are in the same commit as its ack, which the room refuses once the lease has ended.
+A delivery waits for a free slot, and then runs as an attempt in a task of its own.
 """
 
 import asyncio
 import contextvars
-import inspect
+import functools
 import math
 import os
-import random
-import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import aclosing, suppress
 from typing import Any, TypedDict
 
-from conclave import _loops, _sigterm, _tasks, _tracing, _webhooks, _writes, errors, v1
-from conclave._batches import is_refusal
+from conclave import _deadlocks, _loops, _sigterm, _tasks, errors, v1
+from conclave._attempt import Attempt, Work
 from conclave._connection import ANSWER_SECONDS, log
 from conclave._leases import Lease, Leases, by_queue
 from conclave._sources import Held, Source
-from conclave._status import shorten
-from conclave._values import T, adapter, decode, duration
+from conclave._values import T, adapter, duration
 from conclave.jobs import Job as Job  # noqa: PLC0414
-from conclave.jobs import rejecting_unstorable
-from conclave.streams import WRITER_FAILED
 from conclave.transaction import Transaction
 
 MAX_WINDOW = 1000
-MAX_REASON_BYTES = 256
-#: The pause after a first failure. It doubles up to the queue's `max_backoff`, which is at most 12 hours.
-FIRST_RETRY_SECONDS = 1.0
-MAX_DOUBLINGS = 16
 #: With the handover, this fits the ten seconds after which Docker kills a process.
 DRAIN_SECONDS = 8.0
 HANDOVER_SECONDS = 1.5
-#: Time after which a job with a handle is watched for its cancellation. Shorter jobs are spared that call.
-WATCH_AFTER_SECONDS = 0.2
 
 Handler = Callable[[Job[T], Transaction], object]
 
@@ -58,7 +46,7 @@ class WorkOptions(TypedDict, total=False):
     #: Seconds that running jobs get after SIGTERM, before they go to another worker; default 8.
     #: If it is given, it also applies after `stop` and a cancellation.
     drain: float
-    #: Seconds after which a handler is cancelled, and its attempt fails.
+    #: Seconds after which a handler is cancelled, and its attempt fails. Each wake has this time anew.
     timeout: float
 
 
@@ -89,18 +77,17 @@ class Worker[T = Any]:
             adapter(kind)
         self._queue = queue
         self._raw = queue._raw
-        self._handler = handler
+        self._settings = Work(handler, job_class, queue._type, timeout, is_named=bool(consumer))
+        self._guard = _deadlocks.Guard(queue.path, concurrency)
         self._free_slots = concurrency
         self._jobs_left = limit
-        self._job_class = job_class
-        self._timeout = timeout
         self._consumer = consumer or f"python-{os.urandom(8).hex()}"
         self._window = int(min(concurrency + prefetch, limit))
         self._lease_seconds = lease
         self._leases = Leases(self._raw, queue.path, lease, self._abandon, lambda: queue._list_held(self._consumer))
         self._waiting: dict[Lease, None] = {}
         self._started: dict[Lease, asyncio.Task[None]] = {}
-        self._handling: dict[Lease, Job[T]] = {}
+        self._attempts: dict[Lease, Attempt] = {}
         self._stop = asyncio.Event()
         self._is_exhausted = asyncio.Event()
         self._context = contextvars.copy_context()
@@ -163,8 +150,9 @@ class Worker[T = Any]:
                 await self._cancel_jobs()
 
     async def _cancel_jobs(self) -> None:
-        for job in self._handling.values():
-            job.is_cancelled = True
+        for attempt in self._attempts.values():
+            if attempt.job and attempt.is_handling:
+                attempt.job.is_cancelled = True
         await _tasks.cancel(*self._started.values())
 
     async def _consume(self) -> None:
@@ -189,121 +177,33 @@ class Worker[T = Any]:
 
     def _abandon(self, lease: Lease) -> None:
         self._waiting.pop(lease, None)
-        if job := self._handling.get(lease):
-            log.warning("job %s has lost its lease, or was cancelled", job.key)
-            job.is_cancelled = True
-            self._started[lease].cancel()
+        attempt = self._attempts.get(lease)
+        if attempt and attempt.job and attempt.is_handling:
+            # A job can wake before its worker has learned that it has parked.
+            if not attempt.is_leaving:
+                log.warning("job %s has lost its lease, or was cancelled", attempt.job.key)
+            attempt.cancel()
 
     async def _process(self, lease: Lease) -> None:
         lease.place.running += 1
         try:
-            await self._settle(lease, await self._handle(lease))
-        except Exception as error:  # noqa: BLE001 - the queue delivers the item again if it is not settled
-            log.warning("cannot settle item %d of %s: %s", lease.delivery.id.item, lease.place.path, error)
+            on_handled = functools.partial(self._free_slot, lease)
+            attempt = Attempt(self._settings, lease.place, lease.delivery, on_handled, lease.renew_now)
+            self._attempts[lease] = attempt
+            _deadlocks.slot.set((self._guard, lease))
+            await attempt.process()
         finally:
             self._leases.remove(lease)
-            del self._started[lease]
+            del self._started[lease], self._attempts[lease]
             lease.place.running -= 1
             if not lease.place.running:
                 await self._queue._leave(lease.place)
 
-    async def _handle(self, lease: Lease) -> Transaction | Exception:
-        delivery = lease.delivery
-        try:
-            body, content_type = delivery.body, delivery.content_type
-            if file := _webhooks.file_of(delivery):
-                body, content_type = await _webhooks.read(lease.place, delivery, file)
-            try:
-                data = decode(body, content_type, self._queue._type)
-            except errors.WrongType as error:
-                return errors.Reject(error.message)
-            key = f"{lease.place.key_prefix}{delivery.id.item}"
-            job = self._handling[lease] = self._job_class(data, key, delivery, _place=lease.place)
-            _tracing.adopt(delivery.headers)
-            tx = Transaction()
-            tx._is_in_step = job._is_in_step
-            result = await self._call(job, tx, lease)
-            # The handler may have swallowed its cancellation.
-            if job.is_cancelled:
-                raise asyncio.CancelledError
-            if output := job._used_output:
-                # Progress that the handler has not awaited comes before the job's end.
-                async with output.reporting:
-                    for path in output.broken:
-                        tx.stream(path).close(WRITER_FAILED, job=job)
-            if file:
-                _webhooks.delete(tx, file)
-            if delivery.keeps_result and result is not None:
-                with rejecting_unstorable("the job's result"):
-                    value = _writes.job_value(result)
-                update = v1.UpdateJobRequest(name=f"jobs/{job.id}", attempt=job.attempt, result=value)
-                tx.writes.append(v1.CommitWrite(update_job=update))
-            return tx
-        except asyncio.CancelledError as error:
-            if self._started[lease].cancelling():
-                raise
-            return RuntimeError("the handler has awaited a cancelled task").with_traceback(error.__traceback__)
-        except Exception as error:  # noqa: BLE001 - the error becomes the reason of the nack
-            return _decisive(error)
-        finally:
-            self._handling.pop(lease, None)
-            self._free_slots += 1
-            self._start_jobs()
-
-    async def _call(self, job: Job[T], tx: Transaction, lease: Lease) -> object:
-        job._deadline = time.monotonic() + (self._timeout or math.inf)
-        watching = asyncio.create_task(self._watch(job, lease)) if job.delivery.keeps_result else None
-        try:
-            async with asyncio.timeout(self._timeout):
-                result = self._handler(job, tx)
-                return await result if inspect.isawaitable(result) else result
-        finally:
-            if watching:
-                watching.cancel()
-            # The handler may have blocked the loop, or swallowed its cancellation.
-            if time.monotonic() >= job._deadline and not job.is_cancelled:
-                job.is_cancelled = True
-                raise TimeoutError(f"the handler has taken more than {self._timeout:g} seconds")
-
-    async def _watch(self, job: Job[T], lease: Lease) -> None:
-        await asyncio.sleep(WATCH_AFTER_SECONDS)
-        with suppress(errors.ConclaveError):
-            async for _ in self._raw.watch_job(v1.WatchJobRequest(name=job._name())):
-                pass
-        # Whatever has ended the watch, the renewal finds out whether the lease lasts.
-        lease.renew_time = 0
-
-    async def _settle(self, lease: Lease, outcome: Transaction | Exception) -> None:
-        place, delivery = lease.place, lease.delivery.id
-        if isinstance(outcome, Exception):
-            return await self._nack(place.path, delivery, outcome)
-        try:
-            if outcome.conditions:
-                # Conditions are checked before all writes of a commit, so they would miss those of other jobs.
-                await place.commit([(delivery, outcome)])
-            else:
-                size = sum(write.ByteSize() for write in outcome.writes)
-                await place.commits.add((delivery, outcome), len(outcome.writes) or 1, size)
-        except errors.ConclaveError as error:
-            if "delivery" in error.metadata or not is_refusal(error):
-                raise
-            is_certain = isinstance(error, (errors.TooLarge, errors.FieldInvalid))
-            await self._nack(place.path, delivery, errors.Reject(str(error)) if is_certain else error)
-
-    async def _nack(self, queue: str, delivery: v1.DeliveryId, error: Exception) -> None:
-        reason = shorten(str(error) or type(error).__name__, MAX_REASON_BYTES)
-        trace = None if isinstance(error, (errors.Reject, errors.Retry)) else error
-        log.warning("item %d of %s has failed: %r", delivery.item, queue, reason, exc_info=trace)
-        spread = random.uniform(0.75, 1.25)
-        request = v1.NackDeliveriesRequest(
-            parent=queue,
-            deliveries=[delivery],
-            reason=reason,
-            reject=isinstance(error, errors.Reject),
-            delay=duration(error.delay) if isinstance(error, errors.Retry) else None,
-            default_delay=duration(FIRST_RETRY_SECONDS * 2 ** min(delivery.attempt - 1, MAX_DOUBLINGS) * spread),
-        )
-        await self._raw.nack_deliveries(request)
+    def _free_slot(self, lease: Lease) -> None:
+        if self._attempts[lease].is_abandoned:
+            self._leases.remove(lease)
+        self._free_slots += 1
+        self._start_jobs()
 
     async def _release_waiting(self) -> None:
         """Hands back the deliveries that have not started. If that fails, their leases expire."""
@@ -326,13 +226,3 @@ class Worker[T = Any]:
                 await self._raw.nack_deliveries(request)
 
         await asyncio.gather(*(release(queue, ids) for queue, ids in by_queue(held)))
-
-
-def _decisive(error: Exception) -> Exception:
-    """Returns the member of a group of exceptions that decides about the job, and gives its reason."""
-    if not isinstance(error, ExceptionGroup):
-        return error
-    members = [_decisive(member) for member in error.exceptions]
-    return min(
-        members, key=lambda member: (not isinstance(member, errors.Reject), not isinstance(member, errors.Retry))
-    )

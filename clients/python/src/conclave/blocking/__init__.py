@@ -4,9 +4,22 @@ A background thread runs the asynchronous client, so leases and locks are renewe
 """
 
 from conclave.blocking.client import Client, Room, connect
-from conclave.blocking.jobs import Job, JobHandle, Stream
+from conclave.blocking.jobs import Child, Job, JobHandle, Stream
 from conclave.blocking.parts import Lock
 from conclave.blocking.queues import Pool, Queue
 from conclave.blocking.sql import Database, Memory
 
-__all__ = ["Client", "Database", "Job", "JobHandle", "Lock", "Memory", "Pool", "Queue", "Room", "Stream", "connect"]
+__all__ = [
+    "Child",
+    "Client",
+    "Database",
+    "Job",
+    "JobHandle",
+    "Lock",
+    "Memory",
+    "Pool",
+    "Queue",
+    "Room",
+    "Stream",
+    "connect",
+]

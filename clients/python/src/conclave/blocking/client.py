@@ -31,6 +31,7 @@ class Client(Blocking[conclave.Client]):
     """See `conclave.Client`."""
 
     rooms = listing(conclave.Client.rooms)
+    pools = waiting(conclave.Client.pools)
     close = waiting(conclave.Client.close)
 
     @property
@@ -54,6 +55,7 @@ class Room(Blocking[conclave.Room]):
     """See `conclave.Room`."""
 
     queues = listing(conclave.Room.queues)
+    waits = listing(conclave.Room.waits)
     streams = listing(conclave.Room.streams)
     databases = listing(conclave.Room.databases)
     memories = listing(conclave.Room.memories)

@@ -1,19 +1,21 @@
 """The blocking forms of jobs and streams."""
 
-import functools
-from collections.abc import Callable
-from typing import Any, Self
+import contextvars
+from collections.abc import Callable, Iterable
+from typing import Any, Self, Unpack
 
-from conclave import jobs, streams
-from conclave._output import Step, enclosing_steps
-from conclave._values import T
-from conclave.blocking._loop import Blocking, iterating, on_loop, run, run_calling_back, waiting
-from conclave.jobs import R
+from conclave import handles, jobs, streams
+from conclave._values import R, T
+from conclave._writes import ItemOptions
+from conclave.blocking._loop import Blocking, InCaller, iterating, on_loop, run, run_calling_back, waiting
 lazy from conclave.blocking.client import Room
 
 
 class Job(jobs.Job[T]):
-    """See `conclave.Job`. It is a subclass, because a blocking handler may name that as its argument's type."""
+    """See `conclave.Job`. It is a subclass, because a blocking handler may name that as its argument's type.
+
+    A wait that parks the job raises `asyncio.CancelledError`, which is no `Exception`.
+    """
 
     @property
     def room(self) -> Room:  # type: ignore[override]
@@ -25,25 +27,58 @@ class Job(jobs.Job[T]):
     def step(self, name: str, function: Callable[[], object], type: type[R] | None = None) -> R:  # type: ignore[override]
         step = super().step
 
-        def within(steps: tuple[Step, ...]) -> object:
-            token = enclosing_steps.set(steps)
+        def outcome() -> tuple[object, Exception | None]:
             try:
-                return function()
-            finally:
-                enclosing_steps.reset(token)
+                return function(), None
+            except Exception as error:  # noqa: BLE001 - the step raises it, and so learns of its failure
+                return None, error
 
-        return run_calling_back(
-            lambda in_caller: step(name, lambda: in_caller(functools.partial(within, enclosing_steps.get())), type)
-        )
+        async def call(in_caller: InCaller) -> object:
+            context = contextvars.copy_context()
+            result, error = await in_caller(lambda: context.run(outcome))
+            if error is not None:
+                raise error
+            return result
+
+        return run_calling_back(lambda in_caller: step(name, lambda: call(in_caller), type))
+
+    def sleep(self, name: str, seconds: float) -> None:  # type: ignore[override]
+        run(super().sleep(name, seconds))
+
+    def wait_for(  # type: ignore[override]
+        self, name: str, timeout: float | None = None, *, signal: str = "", type: type[R] | None = None
+    ) -> R:
+        return run(super().wait_for(name, timeout, signal=signal, type=type))
+
+    def spawn(self, name: str, queue: str, data: object, **options: Unpack[ItemOptions]) -> Child:  # type: ignore[override]
+        return Child(run(super().spawn(name, queue, data, **options)))
+
+    def join(self, children: Iterable[Child], type: type[R] | None = None) -> list[R | jobs.Ending]:  # type: ignore[override]
+        return run(super().join([child._inner for child in children], type))
 
 
-class JobHandle(Blocking[jobs.JobHandle]):
+class Child(Blocking[jobs.Child]):
+    """See `conclave.Child`."""
+
+    def __init__(self, inner: jobs.Child) -> None:
+        super().__init__(inner)
+        self.name = inner.name
+        self.id = inner.id
+
+    def result(self, type: type[R] | None = None) -> R:
+        return run(self._inner.result(type))
+
+
+class JobHandle(Blocking[handles.JobHandle]):
     """See `conclave.JobHandle`."""
 
-    status = waiting(jobs.JobHandle.status)
-    watch = iterating(jobs.JobHandle.watch)
-    cancel = waiting(jobs.JobHandle.cancel)
-    delete = waiting(jobs.JobHandle.delete)
+    status = waiting(handles.JobHandle.status)
+    watch = iterating(handles.JobHandle.watch)
+    signal = waiting(handles.JobHandle.signal)
+    signal_url = waiting(handles.JobHandle.signal_url)
+    steps = waiting(handles.JobHandle.steps)
+    cancel = waiting(handles.JobHandle.cancel)
+    delete = waiting(handles.JobHandle.delete)
 
     @property
     def id(self) -> str:

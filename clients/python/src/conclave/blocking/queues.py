@@ -107,6 +107,9 @@ class Pool(Blocking[pool.Pool[T]], _Working[T]):
     """See `conclave.Pool`."""
 
     describe = waiting(pool.Pool.describe)
+    configure = waiting(pool.Pool.configure)
+    settings = waiting(pool.Pool.settings)
+    reset = waiting(pool.Pool.reset)
 
     def __init__(self, inner: pool.Pool[T]) -> None:
         super().__init__(inner)

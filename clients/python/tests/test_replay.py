@@ -1,0 +1,521 @@
+"""Tests how a handler's steps, failures and races are repeated. These tests need no cluster."""
+
+import asyncio
+import contextlib
+import json
+
+import pydantic
+import pytest
+
+import conclave
+from conclave import errors
+from conclave._replay import failures, turns
+from conclave.testing import BlockingFakeRoom, FakeRoom
+
+HOUR = 3600
+
+
+class Declined(Exception):
+    def __init__(self, *, code):
+        super().__init__(f"declined with {code}")
+        self.code = code
+
+
+async def start(handler, *, loses_commit=False, **options):
+    room = FakeRoom()
+    room.handle("q", handler, **options)
+    if loses_commit:
+        room.lose_next_commit()
+    return room, await room.queue("q").submit(None)
+
+
+async def finish(handler, **options):
+    room, handle = await start(handler, **options)
+    await room.advance(HOUR)
+    return room, await handle.status()
+
+
+async def first_of(**awaitables):
+    tasks = {asyncio.ensure_future(awaitable): name for name, awaitable in awaitables.items()}
+    [winner], losers = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    for loser in losers:
+        loser.cancel()
+    return tasks[winner]
+
+
+def fail(error):
+    raise error
+
+
+async def test_retry_takes_the_same_branch_after_a_caught_failure():
+    calls = []
+
+    async def pay(job, tx):
+        try:
+            await job.step("card", lambda: calls.append("card") or fail(Declined(code=51)))
+        except Declined as error:
+            await job.step("wallet", lambda: calls.append("wallet"))
+            # The card's failure is only the context of this one.
+            await job.step("mail", lambda: 1 / (job.attempt - 1))
+            return [error.code, str(error)]
+
+    _, status = await finish(pay, loses_commit=True)
+    assert (status.result, calls) == ([51, "declined with 51"], ["card", "wallet"])
+
+
+@pytest.mark.parametrize("pauses", [False, True])
+async def test_each_try_of_a_retry_loop_runs_once(pauses):
+    calls = []
+
+    async def pay(job, tx):
+        for number in range(3):
+            with contextlib.suppress(Declined):
+                return await job.step("card", lambda: calls.append("card") or fail(Declined(code=51)))
+            if pauses:
+                await job.sleep(f"pause-{number}", 60)
+        return await job.step("wallet", lambda: calls.append("wallet") or "paid")
+
+    _, status = await finish(pay, loses_commit=True)
+    assert (status.result, calls) == ("paid", ["card"] * 3 + ["wallet"])
+
+
+async def test_failure_that_ends_the_attempt_is_tried_again_although_it_was_stored():
+    calls = []
+
+    async def pay(job, tx):
+        try:
+            return await job.step("card", lambda: 1 / (job.attempt - 1))
+        except ZeroDivisionError as error:
+            await job.step("tell", lambda: calls.append("tell"))
+            raise RuntimeError("not paid") from error
+
+    room, status = await finish(pay)
+    assert (status.result, calls, room.failures) == (1, ["tell"], ["not paid"])
+
+
+async def test_steps_that_fail_together_cost_one_attempt():
+    async def fetch(job):
+        await asyncio.sleep(0)
+        return 1 / (job.attempt - 1)
+
+    async def fetch_all(job, tx):
+        return sum(await asyncio.gather(*(job.step(f"fetch-{n}", lambda: fetch(job)) for n in range(12))))
+
+    _, status = await finish(fetch_all, max_attempts=2)
+    assert status.result == 12
+
+
+async def test_step_beside_a_failure_finishes_and_is_kept():
+    refunds = []
+
+    async def agent(job, tx):
+        failed = asyncio.Event()
+
+        async def refund():
+            await failed.wait()
+            for _ in range(200):
+                await asyncio.sleep(0)
+            refunds.append(job.attempt)
+
+        try:
+            failed.set() if job.attempt > 1 else None
+            await asyncio.gather(job.step("refund", refund), job.step("tool", lambda: 1 / (job.attempt - 1)))
+        finally:
+            failed.set()
+
+    _, status = await finish(agent)
+    assert (status.state, refunds) == ("complete", [1])
+
+
+async def test_next_try_of_a_step_repeats_its_inner_steps_except_the_one_that_failed_it():
+    calls = []
+
+    async def order(job, tx):
+        async def pay():
+            with contextlib.suppress(Declined):
+                return await job.step("card", lambda: calls.append("card") or fail(Declined(code=51)))
+            await job.step("wallet", lambda: calls.append("wallet"))
+            return await job.step("mail", lambda: calls.append("mail") or 1 / (calls.count("mail") // 3))
+
+        with contextlib.suppress(ZeroDivisionError):
+            return await job.step("pay", pay)
+        return await job.step("pay", pay)
+
+    _, status = await finish(order, loses_commit=True)
+    assert (status.result, calls) == (1, ["card", "wallet", "mail", "mail", "mail"])
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        KeyError("a"),
+        FileNotFoundError(2, "No such file", "a.txt"),
+        UnicodeDecodeError("utf-8", b"\xff", 0, 1, "invalid"),
+        json.JSONDecodeError("bad", "{", 1),
+        ValueError(object(), "é" * 10),
+        Declined(code=51),
+        conclave.Retry("later", 5, spare=True),
+        errors.QueueFull("full", limit="1"),
+        ExceptionGroup("both", [KeyError("a"), Declined(code=51)]),
+    ],
+    ids=lambda error: type(error).__name__,
+)
+def test_stored_failure_keeps_class_message_and_attributes(error):
+    again = failures.rebuild("a", failures.describe(error))
+    assert isinstance(again, type(error))
+    assert (str(again), vars(again), getattr(again, "errno", 0)) == (
+        str(error),
+        vars(error),
+        getattr(error, "errno", 0),
+    )
+    assert [type(each) for each in getattr(again, "exceptions", ())] == [*map(type, getattr(error, "exceptions", ()))]
+
+
+async def test_failure_whose_class_is_lost_stays_stored_and_says_so():
+    calls = []
+
+    async def pay(job, tx):
+        try:
+            await job.step("card", lambda: calls.append("card") or pydantic.TypeAdapter(int).validate_python("a"))
+        except pydantic.ValidationError:
+            await job.step("wallet", lambda: calls.append("wallet"))
+
+    _, status = await finish(pay, loses_commit=True, max_attempts=3)
+    assert (status.state, calls) == ("failed", ["card", "wallet"])
+    assert "'card' has failed before" in status.error and "ValidationError" in status.error
+
+
+@pytest.mark.parametrize("fails", [False, True])
+async def test_race_of_steps_keeps_its_winner_although_both_have_finished(fails):
+    winners = []
+
+    async def race(job, tx):
+        won = asyncio.Event()
+        slow = asyncio.create_task(job.step("a-slow", won.wait))
+        fast = asyncio.create_task(job.step("b-fast", lambda: 1 / (not fails)))
+        done, _ = await asyncio.wait([slow, fast], return_when=asyncio.FIRST_COMPLETED)
+        winners.append(done == {fast})
+        won.set()
+        await asyncio.gather(slow, fast, return_exceptions=True)
+
+    await finish(race, loses_commit=True)
+    assert winners == [True, True]
+
+
+@pytest.mark.parametrize("winner", ["signal", "timer"])
+async def test_race_of_waits_keeps_its_winner_after_both_have_ended(winner):
+    async def race(job, tx):
+        async def signal():
+            await job.progress("asking")
+            await job.wait_for("approval")
+
+        first = await first_of(timer=job.sleep("timer", 60), signal=signal())
+        await job.sleep("later", HOUR)
+        return first
+
+    room, handle = await start(race)
+    await room.advance(0 if winner == "signal" else 60)
+    await handle.signal("approval")
+    await room.advance(2 * HOUR)
+    assert await handle.result() == winner
+
+
+async def test_signal_wins_against_a_long_step_which_the_replay_does_not_start():
+    began, calls = asyncio.Event(), []
+
+    async def think():
+        calls.append("think")
+        began.set()
+        await asyncio.Event().wait()
+
+    async def race(job, tx):
+        return await first_of(step=job.step("think", think), signal=job.wait_for("stop"))
+
+    room, handle = await start(race, loses_commit=True)
+    await began.wait()
+    await handle.signal("stop")
+    await room.advance(HOUR)
+    assert (await handle.result(), calls) == ("signal", ["think"])
+
+
+async def test_signal_that_came_during_a_step_is_delivered_before_it(monkeypatch):
+    monkeypatch.setattr(turns, "WATCH_AFTER_SECONDS", HOUR)
+    winners = []
+
+    async def race(job, tx):
+        signal = asyncio.create_task(job.wait_for("stop"))
+        await job.step("first", lambda: None)
+        winners.append(await first_of(signal=signal, step=job.step("b", lambda: job.room.job(job.id).signal("stop"))))
+
+    await finish(race, loses_commit=True)
+    assert winners == ["signal", "signal"]
+
+
+async def test_changed_handler_matches_steps_by_name():
+    async def old(job, tx):
+        await job.step("gone", lambda: "gone")
+        await job.step("kept", lambda: "old")
+        await job.sleep("pause", 60)
+
+    async def new(job, tx):
+        return [await job.step("added", lambda: "new"), await job.step("kept", lambda: "new")]
+
+    room, handle = await start(old)
+    await room.settle()
+    room.handle("q", new)
+    await room.advance(60)
+    assert await handle.result() == ["new", "old"]
+
+
+async def test_step_beside_a_stream_runs_once_and_the_retry_warns(caplog):
+    refunds = []
+
+    async def agent(job, tx):
+        began, shown = asyncio.Event(), asyncio.Event()
+
+        async def refund():
+            began.set()
+            await shown.wait()
+            await out.append("refunded")
+            refunds.append(job.attempt)
+
+        async with job.room.stream("events").writer(job) as out:
+            tool = asyncio.create_task(job.step("refund", refund))
+            await first_of(began=began.wait(), done=asyncio.shield(tool))
+            await out.append("shipped ")
+            shown.set()
+            await tool
+
+    room, _ = await finish(agent, loses_commit=True)
+    assert (refunds, sorted((await room.stream("events").read()).text)) == ([1], sorted("shipped refunded"))
+    assert "callbacks of the step 'refund'" in caplog.text
+
+
+@pytest.mark.parametrize(("fails", "state"), [(False, "COMPLETE"), (True, "FAILED")])
+async def test_large_output_of_a_step_survives_a_wake_and_its_loss_in_a_retry_fails_the_stream(fails, state):
+    async def answer(job, tx):
+        async with job.room.stream("a").writer(job) as out:
+            await job.step("large", lambda: out.append("a" * 300_000))
+            if fails and job.attempt == 1:
+                raise conclave.Retry("again", 0)
+            await job.sleep("pause", 60)
+
+    room, status = await finish(answer)
+    stream = await room.stream("a").describe()
+    assert (status.state, stream.end_offset) == ("complete", 0 if fails else 300_000)
+    assert conclave.v1.StreamState.Name(stream.state).endswith(state)
+
+
+@pytest.mark.parametrize("loses_commit", [False, True])
+async def test_writer_that_has_failed_in_a_step_is_restarted_by_the_next_try(loses_commit):
+    async def answer(job, tx):
+        async def ask(text):
+            async with job.room.stream("a").writer(job) as out:
+                await out.append(text)
+                assert text == "whole"
+
+        with contextlib.suppress(AssertionError):
+            await job.step("ask", lambda: ask("half"))
+        await job.step("ask", lambda: ask("whole"))
+        await job.sleep("pause", 60)
+
+    room, _ = await finish(answer, loses_commit=loses_commit)
+    assert (await room.stream("a").read()).text == "whole"
+    assert (await room.stream("a").describe()).state == conclave.v1.StreamState.STREAM_STATE_COMPLETE
+
+
+@pytest.mark.parametrize(("resume", "loses_commit"), [(False, False), (False, True), (True, False)])
+async def test_wakes_repeat_no_text(resume, loses_commit):
+    async def answer(job, tx):
+        async with job.room.stream("a").writer(job, resume=resume) as out:
+            for number in range(3):
+                await out.append(f"<{number}")
+                await job.step(f"step-{number}", lambda: out.append("s"))
+                await job.sleep(f"pause-{number}", 60)
+                await out.append(">")
+        return out.length
+
+    room, status = await finish(answer, loses_commit=loses_commit)
+    assert ((await room.stream("a").read()).text, status.result) == ("<0s><1s><2s>", 12)
+
+
+async def test_wake_of_one_branch_does_not_unmute_the_earlier_text_of_another():
+    async def answer(job, tx):
+        async def draft():
+            async with job.room.stream("a").writer(job) as out:
+                for _ in range(200):
+                    await out.append("a")
+
+        await asyncio.gather(job.sleep("pause", 60), draft())
+
+    room, _ = await finish(answer)
+    assert (await room.stream("a").read()).text == "a" * 200
+
+
+async def test_handler_that_no_longer_reaches_its_wait_starts_its_stream_anew():
+    async def answer(job, tx):
+        async with job.room.stream("a").writer(job) as out:
+            await out.append("old" if job.attempt == 1 else "new")
+            if job.attempt == 1:
+                await job.sleep("pause", 60)
+
+    room, status = await finish(answer, max_attempts=1)
+    assert (status.state, (await room.stream("a").read()).text) == ("complete", "new")
+
+
+async def test_handler_that_swallows_its_parking_can_do_nothing_more(caplog):
+    calls = []
+
+    async def stubborn(job, tx):
+        async with job.room.stream("a").writer(job) as out:
+            for late in (lambda: job.sleep("pause", 60), lambda: job.step("pay", lambda: calls.append(job.attempt))):
+                with contextlib.suppress(BaseException):
+                    await late()
+            with contextlib.suppress(BaseException):
+                await out.append("paid")
+        tx.state.add("commits")
+
+    room, handle = await start(stubborn)
+    await room.settle()
+    assert ((await handle.status()).state, calls, room.writes) == ("parked", [], [])
+    await room.advance(60)
+    assert (calls, await room.state.get("commits"), (await room.stream("a").read()).text) == ([2], 1, "paid")
+    assert not caplog.records
+
+
+async def test_job_does_not_park_while_a_step_runs():
+    calls = []
+
+    async def pay():
+        for _ in range(500):
+            await asyncio.sleep(0)
+        calls.append("pay")
+
+    async def both(job, tx):
+        await asyncio.gather(job.sleep("pause", 60), job.step("pay", pay))
+
+    room, _ = await start(both)
+    await room.settle()
+    assert calls == ["pay"]
+
+
+async def test_join_returns_each_ending_in_order_and_wakes_once():
+    async def child(job, tx):
+        await job.sleep("work", job.data)
+        return job.data if job.data != 2 else fail(conclave.Reject("no source"))
+
+    async def parent(job, tx):
+        children = [await job.spawn(f"child-{number}", "child", number) for number in range(1, 5)]
+        found = await job.join(children, int)
+        return [job.attempt, job.tries, *(each if isinstance(each, int) else repr(each) for each in found)]
+
+    room, handle = await start(parent)
+    room.handle("child", child)
+    await room.settle()
+    assert [wait.child for wait in (await handle.status()).waits] == ["child-4"]
+    await room.job("child-3").cancel()
+    await room.advance(4)
+    failed, cancelled = (
+        "JobFailed('the job child-2 has failed: no source')",
+        "JobCancelled('the job child-3 was cancelled')",
+    )
+    assert await handle.result() == [2, 1, 1, failed, cancelled, 4]
+
+
+async def test_wait_times_out_and_a_cancelled_one_can_be_awaited_again():
+    async def remind(job, tx):
+        with pytest.raises(conclave.WaitTimedOut):
+            await job.wait_for("quick", 10, signal="approval")
+        reminders = 0
+        while await first_of(yes=job.wait_for("approval"), no=job.sleep(f"day-{reminders}", 60)) == "no":
+            reminders += 1
+        return reminders
+
+    room, handle = await start(remind)
+    await room.advance(10 + 150)
+    await handle.signal("approval")
+    assert await handle.result() == 2
+
+
+async def test_spared_retries_use_no_attempt_and_do_not_grow_the_backoff():
+    async def limited(job, tx):
+        if job.attempt <= 20:
+            raise conclave.Retry("429", 1, spare=True)
+        return 1 / (job.tries - 1)
+
+    room, handle = await start(limited, max_attempts=2)
+    await room.advance(22)
+    assert (await handle.status()).result == 1
+
+
+async def test_failed_write_of_a_step_ends_the_attempt_and_does_not_look_like_its_failure():
+    async def pay(job, tx):
+        with contextlib.suppress(Exception):
+            return await job.step("card", lambda: "a" * 300_000)
+        return "wallet"
+
+    _, status = await finish(pay)
+    assert status.state == "failed" and "'card' cannot be stored" in status.error
+
+
+async def awaits_a_bad_child(job):
+    await (await job.spawn("child", "bad", None)).result()
+
+
+MISTAKES = {
+    "outside all steps": lambda job: job.step("outer", lambda: job.sleep("inner", 1)),
+    "replay would skip 'child'": lambda job: job.step("outer", lambda: job.spawn("child", "q", None)),
+    "two steps or waits": lambda job: asyncio.gather(job.wait_for("a"), job.sleep("a", 1)),
+    "1 to 128 bytes": lambda job: job.sleep("", 1),
+    "finite": lambda job: job.sleep("a", float("inf")),
+    "has not come in time": lambda job: job.wait_for("a", 1),
+    "bad-1 has failed": awaits_a_bad_child,
+}
+
+
+@pytest.mark.parametrize("cause", MISTAKES)
+async def test_mistake_that_every_attempt_would_repeat_fails_the_job_at_once(cause):
+    room, handle = await start(lambda job, tx: MISTAKES[cause](job))
+    room.handle("bad", lambda job, tx: fail(conclave.Reject("bad")))
+    await room.advance(HOUR)
+    status = await handle.status()
+    assert (status.state, room.failures.count(status.error)) == ("failed", 1) and cause in status.error
+
+
+async def test_name_that_has_changed_its_kind_fails_the_job():
+    _, status = await finish(lambda job, tx: job.sleep("a", 1) if job.attempt == 1 else job.step("a", int))
+    assert "another kind" in status.error
+
+
+async def test_fake_room_names_what_it_lacks():
+    with pytest.raises(NotImplementedError, match="testing.cluster"):
+        await FakeRoom().files.read("a")
+
+
+def test_blocking_handler_waits_spawns_and_repeats_its_failures():
+    calls = []
+
+    def ticket(job, tx):
+        with job.room.stream("a").writer(job) as out:
+            out.append("a")
+            try:
+                job.step("card", lambda: calls.append("card") or fail(Declined(code=51)))
+            except Declined:
+                job.step("wallet", lambda: out.append("b"))
+            children = [job.spawn(f"child-{number}", "double", number) for number in (1, 2)]
+            with contextlib.suppress(Exception):
+                job.sleep("pause", 60)
+            out.append(job.wait_for("approval", type=str))
+        tx.state.put("found", [*job.join(children), children[0].result(int)])
+
+    room = BlockingFakeRoom()
+    room.handle("tickets", ticket)
+    room.handle("double", lambda job, tx: 2 * job.data)
+    handle = room.queue("tickets").submit(None)
+    room.advance(60)
+    assert [wait.name for wait in room.waits()] == ["approval"]
+    room.lose_next_commit()
+    handle.signal("approval", "c")
+    room.advance(60)
+    assert (room.state.get("found"), room.stream("a").read().text, calls) == ([2, 4, 2], "abc", ["card"])
+    assert (handle.steps()[0].state, handle.steps()[0].value["type"]) == ("failed", "Declined")
