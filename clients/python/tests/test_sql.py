@@ -37,6 +37,19 @@ def test_transaction_applies_all_statements_or_none(blocking_room):
         blocking_room.database("team/shop")
 
 
+def test_insert_joins_rows_into_few_statements_of_one_transaction(blocking_room, room, monkeypatch):
+    db = blocking_room.database("d", create=True)
+    db.execute("""CREATE TABLE "a""b" (id INTEGER PRIMARY KEY, "order" DEFAULT 'none')""")
+    execute, sent = room.raw.execute_sql, []
+    monkeypatch.setattr(room.raw, "execute_sql", lambda request: sent.append(request) or execute(request))
+    rows = [{"id": n, "order": f"'{n}"} for n in range(3000)] + [{"order": None, "id": 3000}]
+    with pytest.raises(errors.SqlConstraint):
+        db.insert('a"b', [*rows, {"id": 0}])
+    assert (db.insert('a"b', [*rows, {"id": 3001}]), db.insert('a"b', [])) == (3002, 0)
+    assert [len(request.statements) for request in sent] == [5, 5]
+    assert list(db.query('SELECT * FROM "a""b"')) == [*rows, {"id": 3001, "order": "none"}]
+
+
 async def test_lost_connection_neither_repeats_a_write_nor_cuts_a_large_result(room):
     direct = await room.database("a", create=True)
     await direct.execute("CREATE TABLE t (id)")

@@ -9,6 +9,9 @@ import { discard, narrow } from "./sql/results.js";
 import { type SqlValue, decodeSqlValue, encodeSqlValue } from "./sql/values.js";
 import type { Abortable } from "./waiting.js";
 
+/** Values in one statement of `insert`. SQLite allows 32,766, and a call holds 1,000 statements. */
+const INSERT_VALUES = 4000;
+
 /** An array for `?`, or an object for `:name`. */
 export type SqlParameters = readonly (SqlValue | boolean)[] | Readonly<Record<string, SqlValue | boolean>>;
 export type SqlRow = Record<string, SqlValue>;
@@ -67,6 +70,12 @@ export class Database {
         return present(result) as SqlResult<T>;
     }
 
+    /** Adds up to 4 MiB of rows with a few statements, and returns their number. */
+    async insert(table: string, rows: Iterable<object>, options?: Abortable): Promise<number> {
+        const results = await this.transaction(inserts(table, rows), options);
+        return results.reduce((sum, { changes }) => sum + changes, 0);
+    }
+
     /** Applies all statements or none. An error's `metadata.index` names the one that failed. */
     async transaction(statements: Iterable<Statement>, options?: Abortable): Promise<SqlResult[]> {
         const request = { name: this.#name, statements: Array.from(statements, encodeStatement) };
@@ -113,6 +122,27 @@ export class Database {
             await discard(this.#ctx, spool);
         }
     }
+}
+
+/** Joins only rows that name the same columns, so that the other columns get their defaults. */
+function inserts(table: string, rows: Iterable<object>): Statement[] {
+    const quoted = (name: string) => `"${name.replaceAll('"', '""')}"`;
+    const parts: { names: string[]; marks: string; sql: string; parameters: SqlValue[] }[] = [];
+    for (const row of rows) {
+        const given = Object.entries(row).filter(([, value]) => value !== undefined) as [string, SqlValue][];
+        let part = parts.at(-1);
+        const isAlike = part?.names.length === given.length && part.names.every((name, at) => name === given[at]?.[0]);
+        if (part && isAlike && part.parameters.length < INSERT_VALUES) {
+            part.sql += `,${part.marks}`;
+        } else {
+            const names = given.map(([name]) => name);
+            const marks = `(${names.map(() => "?")})`;
+            const sql = `INSERT INTO ${quoted(table)} (${names.map(quoted)}) VALUES ${marks}`;
+            parts.push((part = { names, marks, sql, parameters: [] }));
+        }
+        for (const [, value] of given) part.parameters.push(value);
+    }
+    return parts;
 }
 
 function encodeStatement({ sql, parameters = [], expectedChanges }: Statement) {

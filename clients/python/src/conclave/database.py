@@ -1,8 +1,10 @@
 """An SQLite database of a room."""
 
-from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import KW_ONLY, dataclass
+from itertools import batched, groupby
+from operator import itemgetter
 from typing import Any
 
 from conclave import _spools, errors, v1
@@ -12,6 +14,8 @@ Value = int | float | str | bytes | None
 #: A sequence for `?`, or a mapping for `:name`.
 Parameters = Sequence[Value] | Mapping[str, Value]
 Row = dict[str, Any]
+#: Values in one statement of `insert`. SQLite allows 32,766, and a call has room for fewer than 1,000 such statements.
+INSERT_VALUES = 4_000
 
 
 @dataclass(frozen=True)
@@ -44,8 +48,8 @@ class Database:
 
     async def query(self, sql: str, parameters: Parameters = ()) -> AsyncGenerator[Row]:
         """Yields the rows of a statement that only reads, page by page. Later writes do not affect them."""
-        statement = _encode_statement(Statement(sql, parameters))
-        request = v1.ExecuteSqlRequest(name=self._path, statements=[statement], read_only=True)
+        request = v1.ExecuteSqlRequest(name=self._path, read_only=True)
+        _add_statement(request, Statement(sql, parameters))
         [result] = (await self._room.raw.execute_sql(request)).results
         async with aclosing(self._rows(result)) as rows:
             async for row in rows:
@@ -56,15 +60,25 @@ class Database:
         [result] = await self.transaction([Statement(sql, parameters, expected_changes=expected_changes)])
         return result
 
+    async def insert(self, table: str, rows: Iterable[Mapping[str, Value]]) -> int:
+        """Adds up to 4 MiB of rows with a few statements, and returns their number."""
+        return sum(result.changes for result in await self.transaction(_inserts(table, rows)))
+
     async def transaction(self, statements: Iterable[Statement]) -> list[SqlResult]:
         """Applies all statements or none. An error's `metadata["index"]` names the one that failed."""
-        request = v1.ExecuteSqlRequest(name=self._path, statements=map(_encode_statement, statements))
+        request = v1.ExecuteSqlRequest(name=self._path)
+        for statement in statements:
+            _add_statement(request, statement)
         if not request.statements:
             return []
         response = await self._room.raw.execute_sql(request)
         try:
             return [
-                SqlResult([row async for row in self._rows(result)], result.changes, result.last_insert_rowid)
+                SqlResult(
+                    [row async for row in self._rows(result)] if result.columns else [],
+                    result.changes,
+                    result.last_insert_rowid,
+                )
                 for result in response.results
             ]
         except errors.ConclaveError as error:
@@ -115,31 +129,44 @@ def _distinct(names: list[str]) -> list[str]:
     return list(distinct)
 
 
-def _encode_statement(statement: Statement) -> v1.SqlStatement:
-    encoded = v1.SqlStatement(sql=statement.sql, expected_changes=statement.expected_changes)
+def _inserts(table: str, rows: Iterable[Mapping[str, Value]]) -> Iterator[Statement]:
+    """Joins only rows that name the same columns, so that the other columns get their defaults."""
+    for columns, alike in groupby(((tuple(row), [*row.values()]) for row in rows), itemgetter(0)):
+        start = f"INSERT INTO {_quoted(table)} ({','.join(map(_quoted, columns))}) VALUES "
+        marks = f"({','.join('?' * len(columns))})"
+        for part in batched(alike, INSERT_VALUES // (len(columns) + 1) + 1, strict=False):
+            yield Statement(start + ",".join([marks] * len(part)), [value for _, values in part for value in values])
+
+
+def _quoted(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
+
+
+def _add_statement(request: v1.ExecuteSqlRequest, statement: Statement) -> None:
+    """Writes in place, because a message that is passed to another one is copied."""
+    encoded = request.statements.add(sql=statement.sql, expected_changes=statement.expected_changes)
     if isinstance(statement.parameters, str | bytes):
         raise TypeError("parameters must be a list or a mapping; put a single value into a list")
     if isinstance(statement.parameters, Mapping):
         for name, value in statement.parameters.items():
-            encoded.named_parameters[name].CopyFrom(_encode(value))
+            _fill(encoded.named_parameters[name], value)
     else:
-        encoded.parameters.extend(map(_encode, statement.parameters))
-    return encoded
+        add = encoded.parameters.add
+        for value in statement.parameters:
+            _fill(add(), value)
 
 
-def _encode(value: object) -> v1.SqlValue:
-    match value:
-        case None:
-            return v1.SqlValue()
-        case int():
-            return v1.SqlValue(integer=int(value))
-        case float():
-            return v1.SqlValue(real=value)
-        case str():
-            return v1.SqlValue(text=value)
-        case bytes():
-            return v1.SqlValue(blob=value)
-    raise TypeError(f"a parameter must be a number, text, bytes or None, and not {type(value).__name__}")
+def _fill(target: v1.SqlValue, value: object) -> None:
+    if isinstance(value, int):
+        target.integer = int(value)
+    elif isinstance(value, str):
+        target.text = value
+    elif isinstance(value, float):
+        target.real = value
+    elif isinstance(value, bytes):
+        target.blob = value
+    elif value is not None:
+        raise TypeError(f"a parameter must be a number, text, bytes or None, and not {type(value).__name__}")
 
 
 def _decode(value: v1.SqlValue) -> Any:

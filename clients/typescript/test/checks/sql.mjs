@@ -32,6 +32,20 @@ export default {
         await fails(room.database("team/shop"), RecordNotFound);
     },
 
+    async "an insert joins rows into few statements of one transaction"({ room }) {
+        const db = await room.database("d", { create: true });
+        await db.execute(`CREATE TABLE "a""b" (id INTEGER PRIMARY KEY, "order" DEFAULT 'none')`);
+        const rows = range(3000).map((id) => ({ id, order: `'${id}` }));
+        equal((await fails(db.insert('a"b', [...rows, { id: 0 }]), SqlConstraint)).metadata.index, "2");
+        const odd = [
+            { order: null, id: 3000 },
+            { id: 3001, order: undefined },
+        ];
+        equal([await db.insert('a"b', [...rows, ...odd]), await db.insert('a"b', [])], [3002, 0]);
+        const last = [null, "none"].map((order, at) => ({ id: 3000 + at, order }));
+        equal(await all(db.query('SELECT * FROM "a""b"')), [...rows, ...last]);
+    },
+
     async "a lost connection neither repeats a statement nor cuts a large result"({ room, other, line }) {
         const [db, direct] = [await room.database("a", { create: true }), await other.database("a")];
         await db.execute("CREATE TABLE t (id)");

@@ -3,7 +3,7 @@
 Iterables are read in the caller's thread, so that they may use the client.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from conclave import database, memory, tables
 from conclave._frames import Frame
@@ -17,6 +17,9 @@ class Database(Blocking[database.Database]):
     execute = waiting(database.Database.execute)
     describe = waiting(database.Database.describe)
     delete = waiting(database.Database.delete)
+
+    def insert(self, table: str, rows: Iterable[Mapping[str, database.Value]]) -> int:
+        return run(self._inner.insert(table, tuple(map(dict, rows))))
 
     def transaction(self, statements: Iterable[database.Statement]) -> list[database.SqlResult]:
         return run(self._inner.transaction(tuple(statements)))
