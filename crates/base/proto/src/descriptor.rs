@@ -273,6 +273,17 @@ fn proto_comment_of_each_method_names_the_scope_that_the_method_needs() {
     }
 }
 
+/// Go's generator refuses a file without a package. Java's classes stay nested in one class for each file, because
+/// existing programs import them from there.
+#[test]
+fn every_public_proto_file_names_its_go_and_java_package() {
+    for file in public_proto_file_descriptors() {
+        let options = file.options.clone().unwrap_or_default();
+        let found = (options.go_package(), options.java_package(), options.java_multiple_files());
+        assert_eq!(found, ("conclave/v1;conclavev1", PACKAGE, false), "{}", file.name());
+    }
+}
+
 #[test]
 fn every_declaration_in_the_public_proto_files_has_a_comment() {
     let mut bare = Vec::new();
