@@ -208,6 +208,18 @@ mod tests {
         assert_eq!(grant.rights().unwrap().to_scopes(), ["queues.submit=orders"]);
     }
 
+    #[test]
+    fn signal_is_a_right_of_its_own() {
+        let queue = "refunds".parse().unwrap();
+        let named = rights(r#"{"queues": {"signal": ["ref*"], "patterns": true}}"#);
+        assert_eq!(named.to_scopes(), ["queues.signal=ref*"]);
+        assert!(named.may_signal_queue(&queue) && !named.may_signal_queue(&"orders".parse().unwrap()));
+        assert_eq!(ApiGrantJson::of(&named).rights(), Some(named));
+        assert_eq!(rights(r#"{"queues": {"signal": []}}"#), Rights::default());
+        assert!(!rights(r#"{"queues": {}}"#).may_signal_queue(&queue));
+        assert!(rights(r#"{"admin": {}}"#).may_signal_queue(&queue));
+    }
+
     fn rights(json: &str) -> Rights {
         let scope: ApiGrantJson = serde_json::from_str(json).expect("a scope");
         scope.rights().expect("valid names")
@@ -224,6 +236,7 @@ mod tests {
             queues.queues,
             QueueRights {
                 submit: Queues::None,
+                signal: Queues::None,
                 list_only: Queues::None,
                 send: Queues::All,
                 receive: Queues::All,

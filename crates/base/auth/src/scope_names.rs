@@ -9,7 +9,7 @@ use crate::claims::{GrantedPath, PathPattern, PathRights, Queues, Rights};
 /// The valid scopes, as listed in the error for an unknown scope.
 pub const SCOPES: &str = "admin, read, rooms.read, rooms.write, rooms.list, queues.send, queues.send=QUEUE, \
                           queues.submit, queues.submit=QUEUE, queues.receive, queues.receive=QUEUE, queues.read, \
-                          queues.read=QUEUE, queues.list, queues.list=QUEUE, \
+                          queues.read=QUEUE, queues.signal, queues.signal=QUEUE, queues.list, queues.list=QUEUE, \
                           messaging.broadcast, messaging.send, messaging.read, \
                           messaging.list, sync, sync=PATH, sync.read=PATH, state, state=KEY, state.read=KEY, files, \
                           files=PATH, files.read=PATH, calls.call, calls.call=TOOLKIT, calls.serve, manage, \
@@ -166,12 +166,13 @@ impl Rights {
         ]
     }
 
-    fn queue_rights_by_scope_name(&mut self) -> [(&'static str, &mut Queues); 5] {
+    fn queue_rights_by_scope_name(&mut self) -> [(&'static str, &mut Queues); 6] {
         [
             ("queues.send", &mut self.queues.send),
             ("queues.receive", &mut self.queues.receive),
             ("queues.read", &mut self.queues.read),
             ("queues.submit", &mut self.queues.submit),
+            ("queues.signal", &mut self.queues.signal),
             ("queues.list", &mut self.queues.list_only),
         ]
     }

@@ -130,6 +130,7 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
             queue_read: queues_to_wire(&queues.read),
             queue_list: queues.list,
             queue_submit: queues_to_wire(&queues.submit),
+            queue_signal: queues_to_wire(&queues.signal),
             queue_list_only: queues_to_wire(&queues.list_only),
             messaging_broadcast: messaging.broadcast,
             messaging_list: messaging.list,
@@ -198,6 +199,7 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
                 read: queues_from_wire(rights.queue_read)?,
                 list: rights.queue_list,
                 submit: queues_from_wire(rights.queue_submit)?,
+                signal: queues_from_wire(rights.queue_signal)?,
                 list_only: queues_from_wire(rights.queue_list_only)?,
             },
             messaging: MessagingRights {
@@ -272,6 +274,7 @@ mod tests {
                 rooms: RoomRights { read: true, write: false, list: true },
                 queues: QueueRights {
                     submit: Queues::Patterns(["user-*".parse().unwrap()].into()),
+                    signal: Queues::Only(["refunds".parse().unwrap()].into()),
                     list_only: Queues::None,
                     send: only,
                     receive: Queues::All,

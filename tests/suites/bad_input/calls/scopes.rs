@@ -35,6 +35,7 @@ pub fn everything() -> Rights {
         rooms: RoomRights { read: true, write: true, list: true },
         queues: QueueRights {
             submit: Queues::None,
+            signal: Queues::None,
             list_only: Queues::None,
             send: Queues::All,
             receive: Queues::All,
@@ -141,6 +142,7 @@ pub fn queues(place: &Fixture) -> Vec<Call> {
     let of_another_queue = Rights {
         queues: QueueRights {
             submit: Queues::None,
+            signal: Queues::None,
             list_only: Queues::None,
             send: others(),
             receive: others(),

@@ -13,6 +13,8 @@ pub struct QueueRights {
     pub send: Queues,
     /// Queues that the participant may only send to.
     pub submit: Queues,
+    /// Queues whose jobs the participant may signal, including those of other senders.
+    pub signal: Queues,
     /// Queues whose items the participant may receive and acknowledge.
     pub receive: Queues,
     /// Queues whose items the participant may look at, in addition to those of `receive`.
@@ -65,6 +67,11 @@ impl Rights {
     /// Scope `queues.submit`, which `queues.send` includes.
     pub fn may_submit_to_queue(&self, queue: &QueueName) -> bool {
         self.may_send_to_queue(queue) || self.queues.submit.hold(queue)
+    }
+
+    /// Scope `queues.signal`, which no other scope of queues includes.
+    pub fn may_signal_queue(&self, queue: &QueueName) -> bool {
+        self.admin || self.queues.signal.hold(queue)
     }
 
     /// Scope `queues.receive`.

@@ -10,7 +10,7 @@ use crate::token::{TokenError, shortened};
 /// The fields of each section, including those that only MeshAgent uses.
 const SECTIONS: &[(&str, &[&str])] = &[
     ("rooms", &["read", "write", "list"]),
-    ("queues", &["send", "submit", "receive", "read", "list", "list_only", "patterns"]),
+    ("queues", &["send", "submit", "signal", "receive", "read", "list", "list_only", "patterns"]),
     ("messaging", &["broadcast", "list", "send", "read"]),
     ("sync", &["paths"]),
     ("state", &["paths"]),

@@ -7,8 +7,8 @@ use crate::claims::{QueueRights, Queues};
 /// A list of names, or null for all queues.
 type Names = Option<Vec<String>>;
 
-/// An absent `send`, `receive` or `list` grants all queues, as in MeshAgent. Beside `submit` or `list_only` it grants
-/// none, because those fields would otherwise restrict nothing.
+/// An absent `send`, `receive` or `list` grants all queues, as in MeshAgent. Beside `submit`, `signal` or `list_only`
+/// it grants none, because those fields would otherwise restrict nothing.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct QueuesSection {
@@ -22,6 +22,8 @@ pub(super) struct QueuesSection {
     list: Option<bool>,
     #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     submit: Option<Names>,
+    #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    signal: Option<Names>,
     #[serde(skip_serializing_if = "Option::is_none")]
     list_only: Names,
     /// True if a name that ends in `*` is a prefix. Otherwise such a name is literal.
@@ -32,7 +34,7 @@ pub(super) struct QueuesSection {
 impl QueuesSection {
     /// Returns `None` if a name is invalid.
     pub fn rights(&self) -> Option<QueueRights> {
-        let is_open = self.submit.is_none() && self.list_only.is_none();
+        let is_open = self.submit.is_none() && self.signal.is_none() && self.list_only.is_none();
         let implied = if is_open { Queues::All } else { Queues::None };
         let parse = |field: &Option<Names>, absent: &Queues| match field {
             None => Some(absent.clone()),
@@ -47,6 +49,7 @@ impl QueuesSection {
             send: parse(&self.send, &implied)?,
             receive: parse(&self.receive, &implied)?,
             submit: parse(&self.submit, &Queues::None)?,
+            signal: parse(&self.signal, &Queues::None)?,
             read: parse(&self.read, &Queues::None)?,
             list: self.list.unwrap_or(is_open),
             list_only: parse(&self.list_only.clone().map(Some), &Queues::None)?,
@@ -54,7 +57,7 @@ impl QueuesSection {
     }
 
     /// Writes `send`, `receive` and `list` always, and the other fields only where they grant something.
-    pub fn of(QueueRights { send, submit, receive, read, list, list_only }: &QueueRights) -> QueuesSection {
+    pub fn of(QueueRights { send, submit, signal, receive, read, list, list_only }: &QueueRights) -> QueuesSection {
         let if_granted = |queues: &Queues| (*queues != Queues::None).then(|| names(queues));
         QueuesSection {
             send: Some(names(send)),
@@ -62,8 +65,9 @@ impl QueuesSection {
             read: if_granted(read),
             list: Some(*list),
             submit: if_granted(submit),
+            signal: if_granted(signal),
             list_only: if_granted(list_only).flatten(),
-            patterns: [send, submit, receive, read, list_only]
+            patterns: [send, submit, signal, receive, read, list_only]
                 .iter()
                 .any(|queues| matches!(queues, Queues::Patterns(_))),
         }

@@ -37,6 +37,7 @@ fn spec() -> NewTokenContents {
             rooms: RoomRights { read: true, write: true, list: false },
             queues: QueueRights {
                 submit: Queues::None,
+                signal: Queues::None,
                 list_only: Queues::None,
                 send: Queues::All,
                 receive: Queues::None,

@@ -158,6 +158,7 @@ async fn setting_a_dead_letter_queue_requires_permission_to_send_to_it() {
     let rights = Rights {
         queues: QueueRights {
             submit: Queues::None,
+            signal: Queues::None,
             list_only: Queues::None,
             send: own(),
             receive: own(),
