@@ -15,6 +15,7 @@ const MESSAGES: &[&str] = &[
     "RedeemInviteRequest",
     "RedeemInviteResponse",
     "SignFileUrlResponse",
+    "SignSignalUrlResponse",
     "CreateWebhookRequest",
     "CreateWebhookResponse",
     "UpdateWebhookRequest",

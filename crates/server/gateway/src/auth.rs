@@ -3,8 +3,10 @@
 mod admit;
 mod caller;
 mod file_urls;
+mod links;
 mod made;
 mod room_keys;
+mod signal_urls;
 mod signatures;
 mod tethers;
 

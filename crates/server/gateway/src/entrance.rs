@@ -42,6 +42,7 @@ use crate::places::CALL_RETRY_DELAY;
 use crate::reply::Reply;
 use crate::server::OwnConnection;
 use crate::session;
+use crate::signal_page;
 use crate::socket_calls;
 use crate::stream;
 use crate::unary::Call;
@@ -84,9 +85,10 @@ impl Entrance {
         core: Arc<Core>,
         authority: Arc<Authority>,
         guarded: HttpService,
-        mounts: Mounts,
+        mut mounts: Mounts,
         beside: Routes,
     ) -> Self {
+        mounts.add(signal_page::PATH, signal_page::service(&core, &authority));
         let web = HttpService::new(with_grpc_web_and_cors(guarded.clone()));
         Entrance {
             core,
@@ -175,7 +177,8 @@ pub fn guarded_api(core: &Arc<Core>, authority: &Arc<Authority>) -> HttpService 
     }))
 }
 
-async fn handle(core: Arc<Core>, authority: &Arc<Authority>, request: Request<Body>) -> Reply {
+/// Answers a call whose extensions hold its verified [`Caller`].
+pub async fn handle(core: Arc<Core>, authority: &Arc<Authority>, request: Request<Body>) -> Reply {
     let (mut parts, body) = request.into_parts();
     let Some(method) = Method::by_path(parts.uri.path()) else {
         return wire::refused(&ApiError::unimplemented("the method").into()).into();
@@ -289,6 +292,9 @@ async fn dispatch(
             error = call.caller.wait_for_revocation() => Err(error.into()),
         },
         Kind::Project => Ok(wire::answered(Box::pin(projects::answer(authority, call, method, request)).await?)),
+        Kind::Service if method.name == "SignSignalUrl" => {
+            Ok(wire::answered(framed(&Box::pin(authority.sign_signal_url(call, request)).await?)))
+        }
         Kind::Service => Ok(wire::answered(crate::services::answer(call, method, request).await?)),
         Kind::Shard => Ok(crate::services::forward_to_shard(call, request).await?.into_response()),
         Kind::ReadAllShards => {

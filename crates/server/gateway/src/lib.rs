@@ -44,6 +44,7 @@ mod routing;
 mod server;
 mod services;
 mod session;
+mod signal_page;
 mod socket_calls;
 mod stream;
 #[cfg(test)]

@@ -237,6 +237,7 @@ mod tests {
         ("ModelService", "usage belongs to the project"),
         ("RouteService", "a domain leads to one room"),
         ("RunService", "runs record the use of the original room"),
+        ("SignalUrlService", "signed URLs are not stored"),
         ("SpoolService", "spools are temporary"),
         ("UsageService", "usage and audit records belong to the project"),
         ("WebhookService", "a copy must not post to the original's receivers"),
