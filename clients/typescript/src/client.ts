@@ -5,8 +5,8 @@ import type { TokenSource } from "./credential.js";
 import { ignoring } from "./errors.js";
 import type * as api from "./generated/api.js";
 import { FieldInvalid, RoomExists, RoomNotFound } from "./generated/errors.js";
-import { namePrefix, roomName } from "./names.js";
-import { Pool, type PoolOptions } from "./pool.js";
+import { namePrefix, roomName, warnIfTooLong } from "./names.js";
+import { Pool, type PoolOptions, type PoolSettings, settingsOf } from "./pool.js";
 import type { OnShutdown } from "./queue/worker.js";
 import { type Raw, pages, rawMethods } from "./raw.js";
 import { Room, type RoomContext } from "./room.js";
@@ -97,6 +97,7 @@ export class Client {
         { onUnreachable }: { onUnreachable?: (shard: string) => void } = {},
     ): AsyncGenerator<api.Room, void> {
         if (filter.namePrefix?.endsWith("/")) filter = { ...filter, namePrefix: namePrefix(filter.namePrefix) };
+        else warnIfTooLong(filter.namePrefix ?? "");
         const request = { ...filter, returnPartialSuccess: Boolean(onUnreachable) };
         for await (const page of pages(this.raw.listRooms, request)) {
             for (const shard of page.unreachable) onUnreachable?.(shard);
@@ -114,6 +115,12 @@ export class Client {
             name,
             options,
         );
+    }
+
+    /** Lists the pools that have settings. */
+    async *pools(): AsyncGenerator<PoolSettings & { name: string }, void> {
+        for (const pool of (await this.raw.listPoolSettings({})).settings)
+            yield { name: pool.name.slice("pools/".length), ...settingsOf(pool) };
     }
 
     /** Stops the workers of pools, and closes all rooms and then the connection. */

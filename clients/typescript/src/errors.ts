@@ -131,7 +131,7 @@ export function ignoring(kind: typeof ConclaveError): (error: unknown) => undefi
 }
 
 /** Makes `instanceof` hold across copies of this library, such as those in the bundles of Next.js. */
-function isOfKind(this: { kind: string; prototype: object }, value: unknown): boolean {
+export function isOfKind(this: { kind: string; prototype: object }, value: unknown): boolean {
     if (typeof value !== "object" || value === null) return false;
     const kindOf = (type?: { kind?: string }) => (type && Object.hasOwn(type, "kind") ? type.kind : undefined);
     for (let level = Object.getPrototypeOf(value); level; level = Object.getPrototypeOf(level)) {

@@ -18,12 +18,15 @@ export type { IngestOptions, Memory, MemoryRecord, Recalled, RecallOptions } fro
 export type { Message, MessageOptions, Messages } from "./messages.js";
 export { roomName } from "./names.js";
 export * from "./parc.js";
-export type { Pool, PoolOptions } from "./pool.js";
+export type { Pool, PoolChanges, PoolOptions, PoolSettings } from "./pool.js";
 export type { JoinOptions, Participant, Presence } from "./presence.js";
 export type { Item, Queue, QueueOptions } from "./queue.js";
-export type { JobHandle, JobStatus } from "./queue/handle.js";
-export type { Job } from "./queue/job.js";
+export { Deadlock, JobParked, Retry, type RetryOptions, StepFailed, WaitTimedOut } from "./queue/errors.js";
+export type { JobHandle, JobStatus, JobStep } from "./queue/handle.js";
+export type { DeadLetter, Job } from "./queue/job.js";
 export type { SendOptions } from "./queue/send.js";
+export type { StepOptions } from "./queue/steps.js";
+export type { Child, SpawnOptions, WaitOptions } from "./queue/waits.js";
 export type { Handler, WorkOptions } from "./queue/worker.js";
 export { type Raw, pages } from "./raw.js";
 export type { Room } from "./room.js";

@@ -7,6 +7,9 @@ import { FieldInvalid } from "./generated/errors.js";
 import { utf8 } from "./values.js";
 
 const MAX_ID_BYTES = 512;
+/** Number of characters of a group's start that a name keeps. */
+const GROUP_START = 12;
+const MAX_WARNINGS = 16;
 const NAME = /^(?:rooms\/)?([a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?)$/;
 
 /** Returns the name of the room for any id, such as `Org:42/Chat_7`. A valid name stands for itself. */
@@ -18,14 +21,33 @@ export function roomName(id: string): string {
         });
     }
     const slash = id.indexOf("/");
-    return NAME.exec(id)?.[1] ?? (slash < 0 ? hashed(id, 28, 32) : hashed(id.slice(0, slash), 12, 24) + hash(id, 24));
+    return (
+        NAME.exec(id)?.[1] ??
+        (slash < 0 ? hashed(id, 28, 32) : hashed(id.slice(0, slash), GROUP_START, 24) + hash(id, 24))
+    );
 }
 
 export function namePrefix(prefix: string): string {
-    if (startOf(prefix) === prefix) return prefix;
-    if (/^[^/]*\/$/.test(prefix)) return hashed(prefix.slice(0, -1), 12, 24);
+    if (startOf(prefix) === prefix) {
+        warnIfTooLong(prefix);
+        return prefix;
+    }
+    if (/^[^/]*\/$/.test(prefix)) return hashed(prefix.slice(0, -1), GROUP_START, 24);
     const rule = "must be the start of a name, such as `chat-`, or of ids up to their first slash, such as `Org:42/`";
     throw new FieldInvalid(`the prefix "${prefix}" ${rule}`, { metadata: { field: "prefix", rule } });
+}
+
+const warned = new Set<string>();
+
+/** Warns once about a prefix that would seem to cover ids with a slash, whose names are too short for it. */
+export function warnIfTooLong(prefix: string): void {
+    if (prefix.length <= GROUP_START || prefix.includes("0z0") || warned.has(prefix) || warned.size >= MAX_WARNINGS)
+        return;
+    warned.add(prefix);
+    console.warn(
+        `the prefix "${prefix}" skips all rooms whose id has a slash, because their names keep ${GROUP_START} characters: ` +
+            `for those, use "${prefix.slice(0, GROUP_START)}", or one group such as "${prefix}42/"`,
+    );
 }
 
 /** Returns the API's form of a room's id, or of a pattern such as `Org:42/*`. */

@@ -1,13 +1,12 @@
 // The package's entry in Node, which prefers gRPC and reads the same variables as the command line.
 
-import { AsyncLocalStorage } from "node:async_hooks";
 import { readFileSync } from "node:fs";
 import { env } from "node:process";
 
 import { Client, type ConnectOptions } from "./client.js";
 import { messageOf } from "./errors.js";
 import { FieldInvalid } from "./generated/errors.js";
-import { trackStepsIn } from "./queue/output.js";
+import { trackScopes } from "./queue/node.js";
 import { handleSigterm } from "./queue/sigterm.js";
 import { EitherTransport } from "./transport/either.js";
 
@@ -21,7 +20,7 @@ export function connect(addressOrOptions: string | ConnectOptions = {}): Client 
         cert: pem("CONCLAVE_TLS_CERT"),
         key: pem("CONCLAVE_TLS_KEY"),
     };
-    trackStepsIn(new AsyncLocalStorage());
+    trackScopes();
     return new Client({ ...options, address, token }, (url) => new EitherTransport(url, tls), handleSigterm);
 }
 

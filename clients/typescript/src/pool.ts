@@ -1,23 +1,43 @@
 // The queues of one name in many rooms. Jobs are settled by single calls, so a room needs no session.
 
+import { durationMs } from "@bufbuild/protobuf/wkt";
+
 import { Closed } from "./errors.js";
-import type { GetPoolResponse, PoolDelivery } from "./generated/api.js";
+import type { GetPoolResponse, PoolDelivery, PoolSettings as ApiSettings } from "./generated/api.js";
 import { isAlias, roomName, roomPattern } from "./names.js";
 import type { Consumer, Place, Source } from "./queue/source.js";
 import { type Handler, type WorkOptions, Worker } from "./queue/worker.js";
 import { present } from "./raw.js";
 import type { Room, RoomContext } from "./room.js";
-import type { Schema } from "./values.js";
+import { type Schema, duration, requireInteger } from "./values.js";
 import { onAbort } from "./waiting.js";
 
 /** Time that a stopped worker takes to look for what it still holds. */
 const RELEASE_MS = 5000;
+const MAX_COUNT = 1_000_000;
 
 export interface PoolOptions<T> {
     /** A room's id, or a pattern such as `chat-*`. Default: all rooms of the token. */
     rooms?: string;
     schema?: Schema<T>;
 }
+
+/** The settings of a queue's name in all rooms of the project. A room's own settings take precedence. */
+export interface PoolSettings {
+    /** 0 for no limit. */
+    maxAttempts?: number;
+    backoffMs?: number;
+    maxBackoffMs?: number;
+    /** Number of jobs that all workers together may hold. Parked jobs do not count. */
+    concurrency?: number;
+    /** The same for each group of rooms, such as `Org:42` for the id `Org:42/Chat_7`. */
+    perGroup?: number;
+    /** Number of jobs that may start in any second. */
+    perSecond?: number;
+}
+
+/** `null` removes a setting, and one that is left out stays as it is. */
+export type PoolChanges = { [Name in keyof PoolSettings]?: PoolSettings[Name] | null };
 
 export interface PoolContext extends Pick<RoomContext, "raw" | "dependents" | "onShutdown"> {
     closing: AbortSignal;
@@ -60,11 +80,35 @@ export class Pool<T> {
     }
 
     /**
-     * Returns the backlog, and the age of its oldest item.
+     * Returns the backlog, the `demand` for workers, and the age of its oldest item.
      * A shard that is down fails the call. With `partial`, the answer names it in `unreachable` instead.
      */
     describe({ partial = false }: { partial?: boolean } = {}): Promise<GetPoolResponse> {
         return this.#ctx.raw.getPool({ ...this.#selection, returnPartialSuccess: partial });
+    }
+
+    /** Changes the settings for all rooms, whatever `rooms` is, and returns them all. */
+    async configure(changes: PoolChanges): Promise<PoolSettings> {
+        const settings: Record<string, unknown> = {};
+        const paths = [];
+        for (const [name, value] of Object.entries(changes)) {
+            if (value === undefined) continue;
+            const field = name.replace(/Ms$/, "");
+            if (value !== null)
+                settings[field] = field === name ? requireInteger(name, value, 0, MAX_COUNT) : duration(value);
+            paths.push(field.replace(/[A-Z]/g, "_$&").toLowerCase());
+        }
+        const request = { name: this.#selection.name, settings, updateMask: { paths } };
+        return settingsOf(present((await this.#ctx.raw.configurePool(request)).settings));
+    }
+
+    async settings(): Promise<PoolSettings> {
+        return settingsOf(present((await this.#ctx.raw.getPoolSettings({ name: this.#selection.name })).settings));
+    }
+
+    /** Removes all settings. */
+    async reset(): Promise<void> {
+        await this.#ctx.raw.deletePoolSettings({ name: this.#selection.name });
     }
 
     async #consume({ request, accept }: Consumer, signal: AbortSignal): Promise<never> {
@@ -128,6 +172,20 @@ export class Pool<T> {
         for await (const held of raw.consumePool({ ...this.#selection, consumer, heldOnly: true }, options))
             await Promise.allSettled(held.deliveries.map(release));
     }
+}
+
+/** @internal Returns only the settings that exist. */
+export function settingsOf({
+    maxAttempts,
+    backoff,
+    maxBackoff,
+    concurrency,
+    perGroup,
+    perSecond,
+}: ApiSettings): PoolSettings {
+    const [backoffMs, maxBackoffMs] = [backoff, maxBackoff].map((time) => time && durationMs(time));
+    const all = { maxAttempts, backoffMs, maxBackoffMs, concurrency, perGroup, perSecond };
+    return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
 }
 
 /** Whoever may change a room can annotate it with the id of another. */

@@ -9,7 +9,7 @@ import { Memory } from "./memory.js";
 import { Messages } from "./messages.js";
 import { Presence } from "./presence.js";
 import { Queue } from "./queue.js";
-import { JobHandle } from "./queue/handle.js";
+import { JobHandle, type JobStep, stepOf } from "./queue/handle.js";
 import { Sender } from "./queue/send.js";
 import type { OnShutdown } from "./queue/worker.js";
 import { type Raw, pages } from "./raw.js";
@@ -101,6 +101,12 @@ export class Room {
     /** Returns the handle of a job from `Queue.submit`. */
     job<Result = unknown, Progress = unknown>(id: string): JobHandle<Result, Progress> {
         return new JobHandle(this.#ctx, id);
+    }
+
+    /** Lists the open waits of the room's jobs, such as the approvals that are due. */
+    async *waits(): AsyncGenerator<JobStep, void> {
+        const { raw, parent } = this.#ctx;
+        for await (const page of pages(raw.listJobWaits, { parent })) yield* page.waits.map(stepOf);
     }
 
     /** Returns a stream. Writers append any values to one of `application/json`, and else text or bytes. */

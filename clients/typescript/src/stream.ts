@@ -7,7 +7,7 @@ import { fromJson } from "./json.js";
 import type { Job, LeasedJob } from "./queue/job.js";
 import { present } from "./raw.js";
 import type { RoomContext } from "./room.js";
-import { StreamWriter, WRITER_FAILED, fenceOf, streamData } from "./stream/writer.js";
+import { StreamWriter, WRITER_FAILED, streamData } from "./stream/writer.js";
 import { concat, date, duration } from "./values.js";
 import type { Abortable } from "./waiting.js";
 
@@ -88,38 +88,24 @@ export class Stream<T = unknown> {
         { job, resume, ttlMs }: StreamWriteOptions = {},
     ): Promise<R> {
         const { raw, session } = this.#ctx;
-        if (job && job.room.uid !== session.roomUid)
-            throw new OtherRoom("a job fences only the streams of its own room");
-        const { path } = this;
-        const output = (job as LeasedJob<unknown> | undefined)?.output;
-        const common = { name: this.#name, contentType: this.#contentType, writer: fenceOf(job) };
-        const opening = { contentType: this.#contentType, restart: !!job && !resume, ttl: duration(ttlMs) };
-        const continues = opening.restart && output?.written.has(path);
-        const followsGap = continues && output?.broken.has(path);
-        const opened = await raw.appendToStream({ ...common, ...opening, restart: opening.restart && !continues });
+        const [contentType, ttl] = [this.#contentType, duration(ttlMs)];
+        if (job) {
+            const { roomUid, output } = job as LeasedJob<unknown>;
+            if (roomUid !== session.roomUid) throw new OtherRoom("a job fences only the streams of its own room");
+            return output.write(this.path, { contentType, restart: !resume, ttl }, produce);
+        }
+        const common = { name: this.#name, contentType };
         const send = (data: Uint8Array, ifEndOffset: bigint) => raw.appendToStream({ ...common, data, ifEndOffset });
-        const out = new StreamWriter(opened, this.#contentType, send, (data) =>
-            output?.noteAppend(path, opening, data),
-        );
-        if (opening.restart && !continues) output?.noteRestart(path);
-        output?.noteAppend(path, opening);
-        output?.broken.add(path);
-        output?.openWriters.set(path, out);
+        const out = new StreamWriter(await raw.appendToStream({ ...common, ttl }), contentType, send);
         try {
             const result = await produce(out);
             await out.finish();
-            if (!output) await this.close();
-            else if (!followsGap) {
-                output.written.add(path);
-                output.broken.delete(path);
-            }
+            await this.close();
             return result;
         } catch (error) {
             await out.finish().catch(() => {});
-            if (!job) await this.close({ error: WRITER_FAILED }).catch(() => {});
+            await this.close({ error: WRITER_FAILED }).catch(() => {});
             throw error;
-        } finally {
-            output?.openWriters.delete(path);
         }
     }
 

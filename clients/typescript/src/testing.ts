@@ -1,10 +1,12 @@
-// Starts a throwaway cluster for a program's own tests.
+// Starts a throwaway cluster for a program's own tests. `TestRoom` runs handlers without one.
 
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 
 import { type Client, ConnectionFailed, NotYetAvailable, RoomNotFound, connect } from "./node.js";
 import { sleep } from "./waiting.js";
+
+export { TestRoom } from "./testing/room.js";
 
 const ARGUMENTS = ["dev", "--ephemeral", "--hosts", "1", "--shards", "1", "--listen", "127.0.0.1:0"];
 const START_TIMEOUT_MS = 60_000;
@@ -74,7 +76,7 @@ async function createKey(address: string, token: string): Promise<string> {
 
 /** A new cluster needs a moment to raise its feature level. */
 async function hasAllFeatures(client: Client): Promise<boolean> {
-    const error = await client.raw.listStreams({ parent: "rooms/absent" }).then(
+    const error = await client.raw.listJobWaits({ parent: "rooms/absent" }).then(
         () => undefined,
         (error: unknown) => error,
     );

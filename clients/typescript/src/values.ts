@@ -17,6 +17,12 @@ export interface Encoded {
     contentType: string;
 }
 
+/** A result, a signal's value, or progress. */
+export interface Value {
+    data: Uint8Array;
+    contentType: string;
+}
+
 export function utf8(text: string): Uint8Array<ArrayBuffer> {
     return encoder.encode(text);
 }
@@ -27,6 +33,11 @@ export function encode(value: unknown): Encoded {
     if (kind === "Uint8Array") return { body: new Uint8Array(value as Uint8Array), contentType: BYTES_TYPE };
     if (kind === "ArrayBuffer") return encode(new Uint8Array(value as ArrayBuffer));
     return { body: utf8(toJson(value)), contentType: JSON_TYPE };
+}
+
+export function jobValue(value: unknown): Value {
+    const { body, contentType } = encode(value);
+    return { data: body, contentType };
 }
 
 /** Decodes a value. Other writers may give no content type: the result is then JSON, text or bytes, as it fits. */

@@ -12,8 +12,20 @@ import sql from "./checks/sql.mjs";
 import state from "./checks/state.mjs";
 import { newName } from "./checks/support.mjs";
 import tokens from "./checks/tokens.mjs";
+import waits from "./checks/waits.mjs";
 
-export const checks = { ...tokens, ...outages, ...queues, ...jobs, ...state, ...live, ...files, ...sql, ...raw };
+export const checks = {
+    ...tokens,
+    ...outages,
+    ...queues,
+    ...jobs,
+    ...waits,
+    ...state,
+    ...live,
+    ...files,
+    ...sql,
+    ...raw,
+};
 
 /** Runs a check in a new room. `room` is connected through a relay that `line` controls, and `other` directly. */
 export async function runCheck(name, rig) {

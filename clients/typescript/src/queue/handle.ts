@@ -1,18 +1,50 @@
 // A job, as its sender sees it.
 
 import { Closed, JobCancelled, JobFailed } from "../errors.js";
-import { type Job as ApiJob, JobState } from "../generated/api.js";
-import { present } from "../raw.js";
+import {
+    type Job as ApiJob,
+    type JobStep as ApiStep,
+    JobState,
+    JobStep_Kind,
+    JobStep_State,
+    type WatchJobResponse,
+} from "../generated/api.js";
+import { pages, present } from "../raw.js";
 import type { RoomContext } from "../room.js";
-import { decode } from "../values.js";
+import { type Value, date, decode, duration, jobValue } from "../values.js";
 import type { Abortable } from "../waiting.js";
+import { unpack } from "./packing.js";
+import { currentScope } from "./scope.js";
 
 export interface JobStatus<Result = unknown, Progress = unknown> {
-    state: "waiting" | "running" | "complete" | "failed" | "cancelled";
+    state: "waiting" | "running" | "parked" | "complete" | "failed" | "cancelled";
     attempt: number;
     progress?: Progress;
     result?: Result;
     error: string;
+    /** The waits for which the job is parked. The end of any one wakes it. */
+    waits: JobStep[];
+}
+
+/** A step or a wait of a job. */
+export interface JobStep {
+    name: string;
+    kind: "work" | "sleep" | "signal" | "child";
+    state: "open" | "complete" | "failed" | "cancelled" | "timed_out";
+    /** Position in the order of the ends, from 1; 0 for an open wait. */
+    number: number;
+    /** The result, the signal's value, or a description of the failure. */
+    value?: unknown;
+    /** Time at which an open wait began, or at which the step ended. */
+    time: Date;
+    deadline?: Date;
+    /** The signal's name, and the participant that gave it. */
+    signal: string;
+    signaller: string;
+    /** The child's job id. */
+    child: string;
+    /** The id of the wait's job. Only `room.waits` sets it. */
+    job: string;
 }
 
 export class JobHandle<Result = unknown, Progress = unknown> {
@@ -28,9 +60,10 @@ export class JobHandle<Result = unknown, Progress = unknown> {
         this.#request = { name: `${ctx.parent}/jobs/${id}` };
     }
 
-    /** Waits for what the handler returns. Throws `JobFailed` or `JobCancelled`. */
+    /** Waits for what the handler returns. Throws `JobFailed` or `JobCancelled`. In a handler, use `job.spawn`. */
     async result(options?: Abortable): Promise<Result> {
-        for await (const { state, result, error } of this.watch(options)) {
+        const statuses = currentScope()?.job.watchOther(this, options) ?? this.watch(options);
+        for await (const { state, result, error } of statuses) {
             if (state === "complete") return result as Result;
             if (state === "cancelled") throw new JobCancelled(`the job ${this.id} was cancelled`);
             if (state === "failed") throw new JobFailed(`the job ${this.id} has failed: ${error}`);
@@ -45,14 +78,33 @@ export class JobHandle<Result = unknown, Progress = unknown> {
     /** Yields the status and its changes, until the job has ended. */
     async *watch({ signal }: Abortable = {}): AsyncGenerator<JobStatus<Result, Progress>, void> {
         const { raw, session } = this.#ctx;
-        for await (const { body } of session.whileOpen((signal) => raw.watchJob(this.#request, { signal }), signal)) {
-            for (const { kind } of body.case === "eventBatch" ? body.value.events : []) {
-                if (kind.case === "job") yield this.#statusOf(kind.value);
-            }
-        }
+        const responses = session.whileOpen((signal) => raw.watchJob(this.#request, { signal }), signal);
+        for await (const job of jobsOf(responses)) yield this.#statusOf(job);
     }
 
-    /** Stops the job, which then commits nothing. Returns false if it had ended. */
+    /** Ends the job's `waitFor` with a value, now or when the job reaches it. Throws `JobEnded`. */
+    async signal(signal: string, value?: unknown): Promise<void> {
+        await this.#ctx.raw.signalJob(this.#signalRequest(signal, value));
+    }
+
+    /** Returns the link to a page whose button gives the signal once. It works for `ttlMs`, by default a week. */
+    async signalUrl(signal: string, value?: unknown, { ttlMs }: { ttlMs?: number } = {}): Promise<string> {
+        const { raw, session } = this.#ctx;
+        const { path } = await raw.signSignalUrl({ ...this.#signalRequest(signal, value), ttl: duration(ttlMs) });
+        return session.connection.address.href + path.replace(/^\//, "");
+    }
+
+    /** Returns the ended steps in their order, and then the open waits. */
+    async steps(): Promise<JobStep[]> {
+        const steps = [];
+        for await (const page of pages(this.#ctx.raw.listJobSteps, { parent: this.#request.name }))
+            steps.push(...page.steps.map(stepOf));
+        return steps.sort(
+            (one, other) => +(one.state === "open") - +(other.state === "open") || one.number - other.number,
+        );
+    }
+
+    /** Stops the job and its children, which then commit nothing. Returns false if it had ended. */
     async cancel(): Promise<boolean> {
         return (await this.#ctx.raw.cancelJob(this.#request)).cancelled;
     }
@@ -62,13 +114,52 @@ export class JobHandle<Result = unknown, Progress = unknown> {
         await this.#ctx.raw.deleteJob(this.#request);
     }
 
-    #statusOf({ state, attempt, progress, result, error }: ApiJob): JobStatus<Result, Progress> {
+    #signalRequest(signal: string, value: unknown) {
+        return { ...this.#request, signal, value: value === undefined ? undefined : jobValue(value) };
+    }
+
+    #statusOf({ state, attempt, progress, result, error, waits }: ApiJob): JobStatus<Result, Progress> {
         return {
-            state: JobState[state].toLowerCase() as JobStatus["state"],
+            state: wordOf(JobState, state),
             attempt,
-            progress: progress && (decode(progress.data, progress.contentType) as Progress),
-            result: result && (decode(result.data, result.contentType) as Result),
+            progress: valueOf(progress) as Progress,
+            result: valueOf(result) as Result,
             error,
+            waits: waits.map(stepOf),
         };
     }
+}
+
+/** @internal */
+export async function* jobsOf(responses: AsyncIterable<WatchJobResponse>): AsyncGenerator<ApiJob, void> {
+    for await (const { body } of responses)
+        for (const { kind } of body.case === "eventBatch" ? body.value.events : [])
+            if (kind.case === "job") yield kind.value;
+}
+
+/** @internal */
+export function stepOf(step: ApiStep): JobStep {
+    const { name, number, value, deadline, signal, signaller, child, job } = step;
+    return {
+        name,
+        kind: wordOf(JobStep_Kind, step.kind),
+        state: wordOf(JobStep_State, step.state),
+        number,
+        value: valueOf(value && step.kind === JobStep_Kind.WORK ? unpack(value)[1] : value),
+        time: date(step.time),
+        deadline: deadline && date(deadline),
+        signal,
+        signaller,
+        child,
+        job,
+    };
+}
+
+/** @internal Returns the name of an enum's value in lower case. */
+export function wordOf<Word extends string>(names: Record<number, string>, value: number): Word {
+    return (names[value] ?? "unspecified").toLowerCase() as Word;
+}
+
+function valueOf(value?: Value): unknown {
+    return value && decode(value.data, value.contentType);
 }

@@ -1,55 +1,106 @@
 // A job, as its handler sees it.
 
-import { durationMs } from "@bufbuild/protobuf/wkt";
-
-import { Reject, messageOf } from "../errors.js";
-import type { AppendToStreamRequest } from "../generated/api.js";
-import { FieldInvalid, TooLarge } from "../generated/errors.js";
+import { JobCancelled, type JobFailed } from "../errors.js";
+import { type Job as ApiJob, DeadLetter_Reason, FailedDelivery_Kind, JobState } from "../generated/api.js";
+import type { Raw } from "../raw.js";
 import type { Room } from "../room.js";
 import { WRITER_FAILED } from "../stream/writer.js";
 import type { Transaction } from "../transaction.js";
-import { type Labels, date, decode, encode } from "../values.js";
+import { type Labels, type Value, date, jobValue } from "../values.js";
+import type { Abortable } from "../waiting.js";
+import type { DeadlockGuard } from "./deadlock.js";
+import { JobParked, Retry, unstorable } from "./errors.js";
+import { type JobHandle, jobsOf, wordOf } from "./handle.js";
 import type { Lease } from "./leases.js";
-import { Output, type Value, unpack } from "./output.js";
+import { Output } from "./output.js";
+import { Replay } from "./replay.js";
+import { inScope } from "./scope.js";
+import { type StepOptions, Steps, never } from "./steps.js";
+import { type Child, type SpawnOptions, type WaitOptions, Waits, handled } from "./waits.js";
 
 export interface Job<T> {
     readonly data: T;
     /** Unique in the room, and equal to the id of the sender's handle. */
     readonly id: string;
     readonly room: Room;
-    /** The same in each attempt. Use it as the idempotency key of effects outside the room. */
+    /** The same in each attempt, and in each copy of the room. Use it as the idempotency key of effects elsewhere. */
     readonly key: string;
     /** The item's position in its queue. */
     readonly item: bigint;
-    /** 1 in the first attempt. */
+    /** The delivery's number, from 1. It also rises after each wait. */
     readonly attempt: number;
+    /** Number of attempts that count towards `maxAttempts`, including this one. */
+    readonly tries: number;
     readonly headers: Labels;
     readonly sender: string;
     readonly sendTime: Date;
-    /** Aborted with `LeaseLost`, `JobCancelled` or `JobTimedOut` when the job's result can no longer count. */
+    /** The origin of the item, if it is a dead letter. */
+    readonly deadLetter?: DeadLetter;
+    /** Aborted when this run no longer counts, as with `LeaseLost`, `JobCancelled`, `JobTimedOut` or `JobParked`. */
     readonly signal: AbortSignal;
     /** Shows the sender a value of up to 4 KiB. It need not be awaited, and the last call counts. */
     progress(value: unknown): Promise<void>;
     /** Calls `work`, unless an earlier attempt has finished this step. Returns the stored form: a date becomes text. */
-    step<R>(name: string, work: () => R | Promise<R>): Promise<R>;
+    step<R>(name: string, work: () => R | Promise<R>, options?: StepOptions): Promise<R>;
+    /** Waits up to 366 days without a worker. The handler then runs again from its top, as after each wait. */
+    sleep(name: string, ms: number): Promise<void>;
+    /** Waits for `handle.signal`, which may also come earlier, and returns its value. */
+    waitFor<Value = unknown>(name: string, options?: WaitOptions<Value>): Promise<Value>;
+    /** Sends a job to a queue of this room, once. Cancelling this job cancels the child. */
+    spawn<Result = unknown>(name: string, queue: string, data: unknown, options?: SpawnOptions): Promise<Child<Result>>;
+    /** Waits for the end of all children, and returns the result or the error of each. */
+    join<Result>(children: readonly Child<Result>[]): Promise<(Result | JobFailed | JobCancelled)[]>;
 }
 
-/** A class, because an object literal with a getter is slow to create and to collect. */
+export interface DeadLetter {
+    /** The queue and the id that the job had. */
+    queue: string;
+    jobId: string;
+    reason: "too_many_attempts" | "rejected";
+    time: Date;
+    attempts: number;
+    /** The last eight failures, oldest first. */
+    failures: { attempt: number; kind: "lease_ended" | "nacked" | "rejected"; reason: string; time: Date }[];
+}
+
+/** What a job needs from its worker. */
+export interface Slots {
+    deadlocks: DeadlockGuard;
+    /** True if the program has named the worker. A namesake may then have held the same delivery. */
+    isNamed: boolean;
+}
+
+/** A class, because an object literal with a getter is slow to create and to collect. Its parts are made on demand. */
 export class LeasedJob<T> implements Job<T> {
     readonly item: bigint;
     readonly attempt: number;
     readonly headers: Labels;
     readonly sender: string;
     readonly sendTime: Date;
-    /** Settles after the newest progress is stored. It never rejects. */
-    reported?: Promise<void>;
+    /** The handler has returned, thrown or been left. It begins nothing more, except inside a running step. */
+    isOver = false;
+    /** The worker settles the delivery, so nothing more is stored. */
+    isEnded = false;
+    isParked = false;
+    /** Number of this job's calls in flight, and of the operations that code outside steps may be awaiting. */
+    calls = 0;
+    awaitedCalls = 0;
+    /** Makes the worker stop waiting for the handler. */
+    interrupt: (error: unknown) => void = ignore;
     #lease: Lease;
+    #slots: Slots;
     #output?: Output;
+    #replay?: Replay;
+    #steps?: Steps;
+    /** Exists while the job asks to park. It never settles if the job has parked. */
+    #parking?: Promise<void>;
+    /** Settles after the newest progress is stored. It never rejects. */
+    #reported?: Promise<void>;
     #unreported?: { progress: Value; stored: Promise<void> };
 
     constructor(
         lease: Lease,
-        readonly key: string,
+        slots: Slots,
         readonly data: T,
     ) {
         this.item = lease.id.item;
@@ -58,6 +109,7 @@ export class LeasedJob<T> implements Job<T> {
         this.sender = lease.delivery.sender;
         this.sendTime = date(lease.delivery.sendTime);
         this.#lease = lease;
+        this.#slots = slots;
     }
 
     get signal(): AbortSignal {
@@ -68,107 +120,206 @@ export class LeasedJob<T> implements Job<T> {
         return `${this.#lease.place.queue}-${this.item}`;
     }
 
+    get key(): string {
+        return this.#lease.jobKey;
+    }
+
+    get tries(): number {
+        return this.#lease.tries;
+    }
+
     get room(): Room {
         return this.#lease.place.room();
     }
 
+    get deadLetter(): DeadLetter | undefined {
+        if (!this.#lease.delivery.deadLetter) return undefined;
+        const { queue, item, reason, time, attempts, failures } = this.#lease.delivery.deadLetter;
+        return {
+            queue,
+            jobId: `${queue}-${item}`,
+            reason: wordOf(DeadLetter_Reason, reason),
+            time: date(time),
+            attempts,
+            failures: failures.map(({ attempt, kind, reason, time }) => ({
+                attempt,
+                kind: wordOf(FailedDelivery_Kind, kind),
+                reason,
+                time: date(time),
+            })),
+        };
+    }
+
+    get raw(): Raw {
+        return this.#lease.place.raw;
+    }
+
+    get roomUid(): string {
+        return this.#lease.place.session.roomUid;
+    }
+
+    get parent(): string {
+        return this.#lease.place.parent;
+    }
+
     get resource(): string {
-        return `${this.#lease.place.parent}/jobs/${this.id}`;
+        return `${this.parent}/jobs/${this.id}`;
+    }
+
+    get mayHaveSteps(): boolean {
+        return this.attempt > 1 || this.#slots.isNamed;
     }
 
     get output(): Output {
-        return (this.#output ??= new Output());
+        return (this.#output ??= new Output(this));
+    }
+
+    get replay(): Replay {
+        return (this.#replay ??= new Replay(this));
+    }
+
+    get steps(): Steps {
+        return (this.#steps ??= new Steps(this));
     }
 
     get isInStep(): boolean {
-        return this.#output?.isInStep ?? false;
+        return this.#output !== undefined && this.#output.authors().length > 0;
     }
 
     progress(value: unknown): Promise<void> {
         const progress = jobValue(value);
+        if (this.isParked) return Promise.resolve();
         if (this.#unreported) return Object.assign(this.#unreported, { progress }).stored;
         const store = async () => {
-            await this.reported;
+            await this.#reported;
             this.#unreported = undefined;
-            await this.#lease.place.raw.updateJob({
-                name: this.resource,
-                attempt: this.attempt,
-                progress: next.progress,
-            });
+            const request = { name: this.resource, attempt: this.attempt, progress: next.progress };
+            await this.call(() => this.raw.updateJob(request));
         };
-        const next: { progress: Value; stored: Promise<void> } = { progress, stored: store() };
+        const next: { progress: Value; stored: Promise<void> } = { progress, stored: this.awaited(store()) };
         this.#unreported = next;
-        this.reported = next.stored.catch(() => {});
+        this.#reported = next.stored.catch(ignore);
         return next.stored;
     }
 
-    async step<R>(step: string, work: () => R | Promise<R>): Promise<R> {
-        const { stepNames } = this.output;
-        if (stepNames.has(step))
-            throw new FieldInvalid(`the job has two steps named "${step}": add a number to the name`);
-        stepNames.add(step);
-        try {
-            const { result: stored } = await this.#lease.place.raw.getJobStep({ name: this.resource, step });
-            const { data, contentType } = await (stored ? this.#repeat(...unpack(stored)) : this.#run(step, work));
-            return decode(data, contentType) as R;
-        } catch (error) {
-            stepNames.delete(step);
-            throw error;
-        }
+    step<R>(name: string, work: () => R | Promise<R>, options: StepOptions = {}): Promise<R> {
+        return this.steps.run(name, work, options) as Promise<R>;
     }
 
-    async #run(step: string, work: () => unknown): Promise<Value> {
-        this.signal.throwIfAborted();
-        const what = `the result of the step "${step}"`;
-        const [result, stored] = await this.output.runStep(async () => {
-            const returned = await work();
-            // Some libraries end a stream without an error when its signal is aborted.
-            this.signal.throwIfAborted();
-            return resultValue(what, returned ?? null);
+    sleep(name: string, ms: number): Promise<void> {
+        return new Waits(this).sleep(name, ms);
+    }
+
+    waitFor<Value>(name: string, options: WaitOptions<Value> = {}): Promise<Value> {
+        return handled(new Waits(this).waitFor(name, options));
+    }
+
+    spawn<Result>(name: string, queue: string, data: unknown, options: SpawnOptions = {}): Promise<Child<Result>> {
+        return new Waits(this).spawn(name, queue, data, options);
+    }
+
+    join<Result>(children: readonly Child<Result>[]): Promise<Result[]> {
+        return new Waits(this).join(children as readonly Child[]) as Promise<Result[]>;
+    }
+
+    /** Settles as the handler does, or at an interruption. */
+    run(handler: () => unknown): Promise<unknown> {
+        return new Promise((resolve, reject) => {
+            this.interrupt = reject;
+            Promise.resolve(inScope({ job: this }, handler)).then(resolve, reject);
         });
-        const request = { name: this.resource, attempt: this.attempt, step, result: stored };
-        if (stored)
-            await this.#lease.place.raw.updateJob(request).catch((error) => {
-                throw error instanceof TooLarge ? unstorable(what, error) : error;
-            });
-        return result;
     }
 
-    async #repeat(appends: AppendToStreamRequest[], result: Value): Promise<Value> {
-        for (const { name, contentType, data, restart, ttl } of appends) {
-            const path = name.slice("streams/".length);
-            const options = { job: this, resume: !restart, ttlMs: ttl && durationMs(ttl) };
-            const open = this.output.openWriters.get(path);
-            await (open?.push(data) ?? this.room.stream(path, contentType).write((out) => out.push(data), options));
+    /** Ends this attempt with an error that the handler cannot undo by catching it. Returns the first such error. */
+    abort(error: unknown): unknown {
+        return this.#lease.lose(error as Error);
+    }
+
+    /** Makes a call for this job, which cannot park meanwhile. Once it has parked, the call is never made. */
+    async call<R>(request: () => Promise<R>): Promise<R> {
+        while (this.#parking) await this.#parking;
+        this.calls++;
+        try {
+            return await inScope(undefined, request);
+        } finally {
+            this.calls--;
+            this.#replay?.wake();
         }
-        return result;
+    }
+
+    /** Holds results back during an operation outside steps, because the code that awaits it may ask for an earlier one. */
+    awaited<R>(operation: Promise<R>): Promise<R> {
+        if (this.isInStep) return operation;
+        this.awaitedCalls++;
+        return operation.finally(() => {
+            this.awaitedCalls--;
+            this.#replay?.wake();
+        });
+    }
+
+    /** `request` returns true if the cluster has parked the job. */
+    async park(request: () => Promise<boolean>): Promise<void> {
+        await this.output.flush();
+        let resume: () => void = ignore;
+        this.#parking = new Promise((resolve) => (resume = resolve));
+        try {
+            this.isParked = await request();
+        } finally {
+            this.#parking = this.isParked ? never() : undefined;
+            if (!this.isParked) resume();
+        }
+        if (!this.isParked) return;
+        this.isOver = true;
+        this.interrupt(this.abort(new JobParked(`the job ${this.id} waits without a worker`)));
+    }
+
+    /** Follows the job's record. If that fails, the next renewal notices a cancellation. */
+    watch(signal: AbortSignal, listener?: (job: ApiJob) => void): void {
+        const watch = async () => {
+            for await (const job of jobsOf(this.raw.watchJob({ name: this.resource }, { signal }))) {
+                if (job.state === JobState.CANCELLED) this.abort(new JobCancelled(`the job ${this.id} was cancelled`));
+                listener?.(job);
+            }
+        };
+        watch().catch(ignore);
+    }
+
+    /** Watches another job for `handle.result`, which keeps this job's slot. */
+    watchOther<Result, Progress>(handle: JobHandle<Result, Progress>, options?: Abortable) {
+        const isOwnQueue = handle.id.replace(/-\d+$/, "") === this.#lease.place.queue;
+        return isOwnQueue ? this.#slots.deadlocks.watch(this.#lease, handle, options) : handle.watch(options);
+    }
+
+    /** Finishes the job's writes after its handler has returned. A short job has none, and gets no promise. */
+    settle(): Promise<void> | undefined {
+        this.isOver = this.isEnded = true;
+        if (!this.#replay) return this.#reported;
+        return this.#replay.stop().then(() => (this.isParked ? undefined : this.#reported));
+    }
+
+    /** Like `settle`, after the handler has thrown. Returns a remark for the attempt's reason, if any. */
+    async settleFailure(error: unknown): Promise<string> {
+        this.isOver = true;
+        const remark = this.isParked ? "" : await this.#steps?.fail(error);
+        this.isEnded = true;
+        await this.#replay?.stop();
+        return remark ?? "";
     }
 
     /** Adds the writes that follow those of the handler. */
     finish(tx: Transaction, result: unknown): void {
-        for (const path of this.#output?.broken ?? []) tx.stream(path).close({ error: WRITER_FAILED, job: this });
-        if (this.#lease.delivery.keepsResult && result !== undefined)
-            tx.write({
-                case: "updateJob",
-                value: { name: this.resource, attempt: this.attempt, result: resultValue("the job's result", result) },
-            });
+        if (this.#output?.hasMissedWait)
+            throw new Retry({ delayMs: 0, spare: true, reason: "the handler has changed, so its streams start anew" });
+        for (const path of this.#output?.incomplete ?? []) tx.stream(path).close({ error: WRITER_FAILED, job: this });
+        if (!this.#lease.delivery.keepsResult || result === undefined) return;
+        let value;
+        try {
+            value = jobValue(result);
+        } catch (error) {
+            throw unstorable("the job's result", error);
+        }
+        tx.write({ case: "updateJob", value: { name: this.resource, attempt: this.attempt, result: value } });
     }
 }
 
-/** Fails the job at once, because further attempts would pay for the same failure. */
-export function unstorable(what: string, cause: unknown): Reject {
-    return new Reject(`${what} cannot be stored: ${messageOf(cause)}`, { cause });
-}
-
-function resultValue(what: string, value: unknown): Value {
-    try {
-        return jobValue(value);
-    } catch (error) {
-        throw unstorable(what, error);
-    }
-}
-
-function jobValue(value: unknown): Value {
-    const { body, contentType } = encode(value);
-    return { data: body, contentType };
-}
+function ignore(): void {}

@@ -2,7 +2,7 @@
 
 import { durationMs } from "@bufbuild/protobuf/wkt";
 
-import { type ConclaveError, LeaseLost } from "../errors.js";
+import { LeaseLost } from "../errors.js";
 import { type Delivery, type DeliveryId, AckDeliveriesResponse_Result as Result } from "../generated/api.js";
 import { RoomNotFound } from "../generated/errors.js";
 import { present } from "../raw.js";
@@ -13,15 +13,30 @@ import type { Place } from "./source.js";
 
 const MIN_LEASE_MS = 1000;
 const CHECK_INTERVAL_MS = MIN_LEASE_MS / 10;
+/** The pause after a first failure. It doubles up to the queue's `maxBackoff`, which is at most 12 hours. */
+const FIRST_RETRY_MS = 1000;
+const MAX_DOUBLINGS = 16;
+/** Least number of finished deliveries that are remembered: several times the largest window. */
+const REMEMBERED = 4096;
+
+export interface Nack {
+    release?: boolean;
+    reject?: boolean;
+    spare?: boolean;
+    reason?: string;
+    delayMs?: number;
+}
 
 export class Lease {
     readonly id: DeliveryId;
     readonly key: string;
+    /** Differs for each delivery, also after a queue or a room was deleted and created again. */
+    readonly identity: string;
     /** The lease's end, by `performance.now`. */
     end: number;
     isRenewing = false;
     isDropped = false;
-    lost?: ConclaveError;
+    lost?: Error;
     #controller?: AbortController;
 
     constructor(
@@ -31,7 +46,16 @@ export class Lease {
     ) {
         this.id = present(delivery.id);
         this.key = `${place.parent}/${this.id.item}`;
+        this.identity = `${place.session.roomUid}/${delivery.revision}/${this.id.item}/${this.id.attempt}`;
         this.end = performance.now() + remainingMs;
+    }
+
+    get jobKey(): string {
+        return `${this.delivery.originRoomUid || this.place.session.roomUid}/${this.place.queue}/${this.id.item}`;
+    }
+
+    get tries(): number {
+        return this.id.attempt - this.delivery.uncountedAttempts;
     }
 
     /** Made on first use, because a signal costs more than a short job. */
@@ -41,7 +65,7 @@ export class Lease {
         return this.#controller.signal;
     }
 
-    lose(cause?: ConclaveError): ConclaveError {
+    lose(cause?: Error): Error {
         this.lost ??=
             cause ?? new LeaseLost("the job's lease has ended; if the handler blocks the event loop, raise `leaseMs`");
         this.#controller?.abort(this.lost);
@@ -52,6 +76,8 @@ export class Lease {
 export class Leases {
     #byItem = new Map<string, Lease>();
     #acks: { lease: Lease; resolve(): void; reject(error: unknown): void }[] = [];
+    /** A resumed stream may repeat a delivery just after its end. The newer of the two sets comes first. */
+    #finished: [Set<string>, Set<string>] = [new Set(), new Set()];
     #timer?: ReturnType<typeof setInterval>;
 
     /** Without `leaseMs`, the deliveries reveal the queue's own setting. */
@@ -63,6 +89,7 @@ export class Leases {
         const lease = new Lease(place, delivery, remainingMs);
         const earlier = this.#byItem.get(lease.key);
         if (earlier && earlier.id.attempt >= lease.id.attempt) return undefined;
+        if (this.#finished.some((set) => set.has(lease.identity))) return undefined;
         earlier?.lose();
         this.leaseMs = Math.max(this.leaseMs, remainingMs);
         this.#byItem.set(lease.key, lease);
@@ -74,6 +101,12 @@ export class Leases {
         if (!lease.isDropped) lease.place.leave?.();
         lease.isDropped = true;
         if (this.#byItem.get(lease.key) === lease) this.#byItem.delete(lease.key);
+    }
+
+    /** Notes that a delivery was acknowledged or parked. */
+    finish(lease: Lease): void {
+        const [newer] = this.#finished;
+        if (newer.add(lease.identity).size === REMEMBERED) this.#finished = [new Set(), newer];
     }
 
     held(): Lease[] {
@@ -88,6 +121,15 @@ export class Leases {
     ack(lease: Lease): Promise<void> {
         this.#ackSoon();
         return new Promise((resolve, reject) => this.#acks.push({ lease, resolve, reject }));
+    }
+
+    /** A nack may fail without harm, because the lease then expires. */
+    async nack(lease: Lease, { delayMs, ...how }: Nack): Promise<void> {
+        this.drop(lease);
+        const pauseMs = FIRST_RETRY_MS * 2 ** Math.min(lease.tries - 1, MAX_DOUBLINGS);
+        const delays = { delay: duration(delayMs), defaultDelay: duration(pauseMs * (0.75 + Math.random() / 2)) };
+        const request = { parent: lease.place.path, deliveries: [lease.id], ...delays, ...how };
+        await lease.place.session.request("nackDeliveries", request).catch(() => {});
     }
 
     #ackSoon = coalesced(() => {

@@ -1,116 +1,202 @@
-// What one attempt of a job has written to its streams, and which step wrote it.
+// What one delivery of a job has written to its streams, and which step wrote it.
 //
 // A retry starts a stream anew, but skips its finished steps. So a step keeps its appends, and the retry repeats them.
-// A step that cannot keep them is not stored, and runs again.
+// After a wake, the stream still has all that was written before the wait. It is muted until the handler passes that.
 
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import type { Duration } from "@bufbuild/protobuf/wkt";
+import { Reject } from "../errors.js";
+import { StreamClosed } from "../generated/errors.js";
+import { StreamWriter, fenceOf } from "../stream/writer.js";
+import { jobValue } from "../values.js";
+import type { LeasedJob } from "./job.js";
+import { Appends, type Opening } from "./packing.js";
+import { currentScope, runtime } from "./scope.js";
 
-import { type AppendToStreamRequest, CommitRequestSchema } from "../generated/api.js";
-import { present } from "../raw.js";
-import type { StreamWriter } from "../stream/writer.js";
-import { concat } from "../values.js";
-
-/** The type of a step's value that has appends: a `CommitRequest` with them, and last an `updateJob` with the result. */
-const STEP_WITH_APPENDS = "application/vnd.conclave.step+protobuf";
-const MAX_STEP_BYTES = 256 << 10;
-
-export interface Value {
-    data: Uint8Array;
-    contentType: string;
-}
-
-/** How to open a stream again. Without `restart`, the stream outlasts its attempt, and a step keeps no data of it. */
-export interface Opening {
-    contentType: string;
-    restart: boolean;
-    ttl?: Duration;
-}
-
-interface Step {
-    /** By path. */
-    appends: Map<string, { opening: Opening; parts: Uint8Array[] }>;
+export interface Step {
+    appends: Appends;
     /** The streams whose writers were open when the step began. */
     reachable: Set<string>;
-    /** True if one of them got data from outside all steps, which may have come from a callback of this step. */
-    isUnclear: boolean;
-}
-
-interface StepStorage {
-    run<R>(steps: Step[], work: () => R): R;
-    getStore(): Step[] | undefined;
-}
-
-/** Without it, as in a browser, an append counts for every step of its job that is running. */
-let enclosingSteps: StepStorage | undefined;
-
-export function trackStepsIn(storage: StepStorage): void {
-    enclosingSteps ??= storage;
 }
 
 export class Output {
-    readonly stepNames = new Set<string>();
-    readonly openWriters = new Map<string, StreamWriter>();
+    readonly running = new Set<Step>();
+    #writers = new Map<string, StreamWriter>();
+    #opened = new Set<string>();
     /** Streams that a writer has finished. Further writers continue them. */
-    readonly written = new Set<string>();
-    /** Streams whose writers have not returned. They must not become complete with the job. */
-    readonly broken = new Set<string>();
-    #running = new Set<Step>();
+    #written = new Set<string>();
+    /** Streams whose writers have not returned. */
+    #broken = new Set<string>();
+    /** Streams that lack data which cannot be repeated. */
+    #cut = new Set<string>();
+    /** Streams that have the data from before the job parked. */
+    #kept = new Set<string>();
+    #isMuted = true;
+    #hasDropped = false;
+    /** The enclosing steps of the stored appends that are being repeated. */
+    #repeating?: Step[];
 
-    get isInStep(): boolean {
-        return this.#running.size > 0 && this.#runningSteps().length > 0;
+    constructor(private readonly job: LeasedJob<unknown>) {}
+
+    /** The streams that must not become complete with the job. */
+    get incomplete(): Set<string> {
+        return new Set([...this.#broken, ...this.#cut]);
     }
 
-    /** Runs a step, and returns its result and the value to store, if it can be stored. */
-    async runStep(work: () => Promise<Value>): Promise<[Value, Value | undefined]> {
-        const step: Step = { appends: new Map(), reachable: new Set(this.openWriters.keys()), isUnclear: false };
-        this.#running.add(step);
+    /** True if data was dropped as a repetition, although the handler has not reached the wait that woke it. */
+    get hasMissedWait(): boolean {
+        return this.#isMuted && this.#hasDropped;
+    }
+
+    /** Returns the running steps that enclose the caller. A browser cannot tell, and gets none. */
+    enclosingSteps(): Step[] {
+        return (currentScope()?.steps ?? []).filter((step) => this.running.has(step));
+    }
+
+    /** Returns the steps that an append counts for. In a browser, these are all that run. */
+    authors(): Step[] {
+        return this.#repeating ?? (runtime.storage ? this.enclosingSteps() : [...this.running]);
+    }
+
+    startStep(): Step {
+        const step = { appends: new Appends(), reachable: new Set(this.#writers.keys()) };
+        this.running.add(step);
+        return step;
+    }
+
+    /** A step keeps no data of a stream with `resume`, so that data must be durable before the step is. */
+    async endStep(step: Step): Promise<void> {
+        for (const [path, { opening }] of step.appends.data) {
+            const out = opening.restart ? undefined : this.#writers.get(path);
+            await out?.flush().catch(() => step.appends.mark(path, "too large"));
+        }
+        this.running.delete(step);
+    }
+
+    unmute(): void {
+        this.#isMuted = false;
+    }
+
+    async flush(): Promise<void> {
+        for (const out of this.#writers.values()) await out.flush();
+    }
+
+    async write<R>(path: string, opening: Opening, produce: (out: StreamWriter) => R | Promise<R>): Promise<R> {
+        const steps = this.authors();
+        const hasGap = opening.restart && this.#written.has(path) && this.#broken.has(path);
+        const out = await this.job.awaited(this.#open(path, opening, steps));
         try {
-            const result = await (enclosingSteps?.run([...this.#runningSteps(), step], work) ?? work());
-            for (const path of step.appends.keys()) await this.openWriters.get(path)?.flush();
-            if (step.isUnclear) return [result, undefined];
-            return [result, step.appends.size > 0 ? pack(step, result) : result];
+            const result = await produce(out);
+            await this.job.awaited(out.finish());
+            if (!hasGap) this.#broken.delete(path);
+            this.#written.add(path);
+            return result;
+        } catch (error) {
+            for (const { appends } of steps) appends.mark(path, "broken");
+            await this.job.awaited(out.finish()).catch(() => {});
+            throw error;
         } finally {
-            this.#running.delete(step);
+            this.#writers.delete(path);
         }
     }
 
-    noteRestart(path: string): void {
-        for (const step of this.#runningSteps()) step.appends.delete(path);
+    /** Appends what a stored step has appended, unless the stream still has it. */
+    async repeat(step: string, number: number, { data, marks }: Appends, outer: Step[]): Promise<void> {
+        const { journal } = this.job.replay;
+        const isKept = (path: string) => this.#kept.has(path) && number <= (journal.parkedAfter ?? 0);
+        const asOuter = <R>(work: () => R): R => {
+            this.#repeating = outer;
+            try {
+                return work();
+            } finally {
+                this.#repeating = undefined;
+            }
+        };
+        for (const [path, { opening, parts }] of data) {
+            const push = (out: StreamWriter) =>
+                asOuter(() => {
+                    for (const part of parts)
+                        if (isKept(path)) this.#note(path, opening, outer, part);
+                        else void out.push(part);
+                });
+            const [open, wasWritten] = [this.#writers.get(path), this.#written.has(path)];
+            if (open) push(open);
+            else await asOuter(() => this.write(path, opening, push));
+            if (open || !marks.get(path)?.has("broken")) continue;
+            this.#broken.add(path);
+            if (!wasWritten) this.#written.delete(path);
+        }
+        for (const [path, found] of marks) {
+            for (const { appends } of outer) for (const mark of found) appends.mark(path, mark);
+            const warn = (text: string) => console.warn(`the stream ${path} of the job ${this.job.id} ${text}`);
+            if (found.has("unclear") && !isKept(path))
+                warn(`lacks any data that callbacks of the step "${step}" have appended: append inside the step`);
+            // A later delivery that keeps the stream learns from this record that it is cut.
+            const record = `${step}#cut`;
+            if (!found.has("too large") || (isKept(path) && !journal.get(record))) continue;
+            warn(`will fail, because the step "${step}" has appended more than it can keep: use smaller steps`);
+            this.#cut.add(path);
+            if (!journal.get(record)) await journal.store(record, jobValue(null), { nested: true });
+        }
     }
 
-    noteAppend(path: string, opening: Opening, data?: Uint8Array): void {
-        const steps = this.#runningSteps();
+    async #open(path: string, opening: Opening, steps: Step[]): Promise<StreamWriter> {
+        const { job } = this;
+        const common = {
+            name: `${job.parent}/streams/${path}`,
+            contentType: opening.contentType,
+            writer: fenceOf(job),
+        };
+        const restart = opening.restart && !this.#written.has(path) && !(this.#isMuted && this.#kept.has(path));
+        const opened = await job
+            .call(() => job.raw.appendToStream({ ...common, ...opening, restart }))
+            .catch((cause: unknown) => {
+                if (!(cause instanceof StreamClosed)) throw cause;
+                const remedy = "put `job.id` into its path, or delete it first";
+                throw new Reject(`the stream ${path} has ended or belongs to another job: ${remedy}`, { cause });
+            });
+        const hasData = opened.endOffset > opened.startOffset;
+        if (!hasData) this.#kept.delete(path);
+        else if (!this.#opened.has(path) && (restart || (await this.#hasParked()))) this.#kept.add(path);
+        this.#opened.add(path);
+
+        const send = (data: Uint8Array, ifEndOffset: bigint) =>
+            job.call(() => job.raw.appendToStream({ ...common, data, ifEndOffset }));
+        const out = new StreamWriter(opened, opening.contentType, send, (data) => this.#admit(path, opening, data));
+        for (const { appends } of restart ? steps : []) {
+            appends.data.delete(path);
+            appends.marks.delete(path);
+        }
+        this.#note(path, opening, steps);
+        this.#broken.add(path);
+        this.#writers.set(path, out);
+        return out;
+    }
+
+    async #hasParked(): Promise<boolean> {
+        if (this.job.tries === this.job.attempt) return false;
+        await this.job.replay.load();
+        return this.job.replay.journal.parkedAfter !== undefined;
+    }
+
+    /** Notes an append, and returns false if it must be dropped. */
+    #admit(path: string, opening: Opening, data: Uint8Array): boolean {
+        if (this.job.isParked) return false;
+        const steps = this.authors();
+        this.#note(path, opening, steps, data);
+        if (steps.length > 0 || this.#repeating || data.length === 0) return true;
+        if (this.#isMuted && this.#kept.has(path)) {
+            this.#hasDropped ||= opening.restart;
+            return false;
+        }
+        for (const step of opening.restart ? this.running : [])
+            if (step.reachable.has(path)) step.appends.mark(path, "unclear");
+        return true;
+    }
+
+    #note(path: string, opening: Opening, steps: Step[], data?: Uint8Array): void {
         for (const { appends } of steps) {
-            const append = appends.get(path) ?? { opening, parts: [] };
-            if (data && opening.restart) append.parts.push(data);
-            appends.set(path, append);
+            const append = appends.data.get(path) ?? { opening, parts: [] };
+            if (data?.length && opening.restart) append.parts.push(data);
+            appends.data.set(path, append);
         }
-        if (steps.length > 0 || !data?.length || !opening.restart) return;
-        for (const step of this.#running) step.isUnclear ||= step.reachable.has(path);
     }
-
-    #runningSteps(): Step[] {
-        if (!enclosingSteps) return [...this.#running];
-        return (enclosingSteps.getStore() ?? []).filter((step) => this.#running.has(step));
-    }
-}
-
-/** Returns the appends and the result of a step. */
-export function unpack(stored: Value): [AppendToStreamRequest[], Value] {
-    if (stored.contentType !== STEP_WITH_APPENDS) return [[], stored];
-    const writes = fromBinary(CommitRequestSchema, stored.data).writes.map(({ kind }) => kind);
-    return [
-        writes.flatMap((write) => (write.case === "appendToStream" ? [write.value] : [])),
-        present(writes.flatMap((write) => (write.case === "updateJob" ? [write.value.result] : []))[0]),
-    ];
-}
-
-function pack(step: Step, result: Value): Value | undefined {
-    const appends = Array.from(step.appends, ([path, { opening, parts }]) => ({
-        kind: { case: "appendToStream" as const, value: { ...opening, name: `streams/${path}`, data: concat(parts) } },
-    }));
-    const writes = [...appends, { kind: { case: "updateJob" as const, value: { result } } }];
-    const data = toBinary(CommitRequestSchema, create(CommitRequestSchema, { writes }));
-    return data.length > MAX_STEP_BYTES ? undefined : { data, contentType: STEP_WITH_APPENDS };
 }

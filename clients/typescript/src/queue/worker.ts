@@ -1,31 +1,23 @@
-// Runs a handler for each item of a queue or a pool.
+// Runs a handler for each item of a queue or a pool, in a limited number of slots.
 //
-//   delivered ──► waiting ──► running ──► returned: its writes and the ack, in one commit
-//                    │           ├──────► threw: nack, or dead letter after `Reject`
-//       stop: released           └──────► lease lost: nothing is written
+//   delivered ──► waiting ──► running, which `attempt.ts` settles
+//                    └──────► stop: released
 
-import { Closed, JobCancelled, JobTimedOut, Reject, ignoring, messageOf } from "../errors.js";
-import { type Delivery, JobState } from "../generated/api.js";
-import { FieldInvalid, TooLarge } from "../generated/errors.js";
-import { inTrace } from "../trace.js";
-import { Transaction } from "../transaction.js";
-import { type Schema, check, decode, duration, randomId, requireInteger } from "../values.js";
+import { Closed, ignoring } from "../errors.js";
+import type { Delivery } from "../generated/api.js";
+import type { Transaction } from "../transaction.js";
+import { type Schema, duration, randomId, requireInteger } from "../values.js";
 import { type Abortable, Condition, onAbort, sleep } from "../waiting.js";
-import { type Job, LeasedJob, unstorable } from "./job.js";
+import { type Work, attempt } from "./attempt.js";
+import { DeadlockGuard } from "./deadlock.js";
+import type { Job } from "./job.js";
 import { type Lease, Leases } from "./leases.js";
 import type { Place, Source } from "./source.js";
-import { readWebhook, webhookFile } from "./webhooks.js";
 
 const MAX_WINDOW = 1000;
-const MAX_REASON_BYTES = 256;
-/** The pause after a first failure. It doubles up to the queue's `maxBackoff`, which is at most 12 hours. */
-const FIRST_RETRY_MS = 1000;
-const MAX_DOUBLINGS = 16;
 /** With the handover, this fits the ten seconds after which Docker kills a process. */
 const DRAIN_MS = 8000;
 const HANDOVER_MS = 1500;
-/** Time after which a job with a handle is watched for its cancellation. Shorter jobs are spared that call. */
-const WATCH_AFTER_MS = 200;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** Stops a worker within a bounded time, because its process is about to end. */
@@ -46,7 +38,7 @@ export interface WorkOptions extends Abortable {
     leaseMs?: number;
     /** Time that running jobs get after SIGTERM, by default 8 s. If it is given, it applies to every stop. */
     drainMs?: number;
-    /** Time after which an attempt fails and its signal is aborted, whether or not the handler returns. */
+    /** Time after which an attempt fails and its signal is aborted. It starts anew after each wait. */
     timeoutMs?: number;
     /** Name in statistics and dead letters, which must differ between workers. Default: a random one. */
     name?: string;
@@ -57,6 +49,7 @@ export interface WorkOptions extends Abortable {
 export class Worker<T> {
     #concurrency: number;
     #leases: Leases;
+    #shared: Work<T>;
     #waiting: Lease[] = [];
     #running = 0;
     #isStopping = false;
@@ -66,13 +59,22 @@ export class Worker<T> {
 
     constructor(
         private readonly source: Source,
-        private readonly schema: Schema<T> | undefined,
-        private readonly handler: Handler<T>,
+        schema: Schema<T> | undefined,
+        handler: Handler<T>,
         private readonly options: WorkOptions,
     ) {
         requireInteger("timeoutMs", options.timeoutMs ?? 1, 1, MAX_TIMER_MS);
         this.#concurrency = requireInteger("concurrency", options.concurrency ?? 1, 1, MAX_WINDOW);
         this.#leases = new Leases(options.leaseMs);
+        const deadlocks = new DeadlockGuard(this.#concurrency);
+        this.#shared = {
+            handler,
+            schema,
+            options,
+            leases: this.#leases,
+            deadlocks,
+            isNamed: options.name !== undefined,
+        };
     }
 
     async run(): Promise<void> {
@@ -106,7 +108,7 @@ export class Worker<T> {
 
     async #handOver(): Promise<void> {
         const release = async (lease: Lease) => {
-            await this.#nack(lease, { release: true });
+            await this.#release(lease);
             lease.lose();
         };
         await Promise.all(this.#leases.held().map(release));
@@ -125,7 +127,7 @@ export class Worker<T> {
         });
         await this.#changed.until(() => this.#isStopping);
         unsubscribe();
-        await Promise.all(this.#waiting.splice(0).map((lease) => this.#nack(lease, { release: true })));
+        await Promise.all(this.#waiting.splice(0).map((lease) => this.#release(lease)));
         const isIdle = () => this.#running === 0;
         if (this.options.drainMs === undefined) await this.#changed.until(isIdle);
         else await this.#changed.atMost(this.options.drainMs, isIdle).then(() => this.#handOver());
@@ -140,7 +142,7 @@ export class Worker<T> {
     }
 
     #accept(deliveries: [Place, Delivery][]): void {
-        for (const lease of this.#waiting) if (lease.lost) void this.#nack(lease, { release: true });
+        for (const lease of this.#waiting) if (lease.lost) void this.#release(lease);
         this.#waiting = this.#waiting.filter((lease) => !lease.lost);
         for (const [place, delivery] of deliveries) {
             const lease = this.#leases.hold(place, delivery);
@@ -153,7 +155,7 @@ export class Worker<T> {
     #startJobs(): void {
         for (let lease; !this.#isStopping && this.#running < this.#concurrency && (lease = this.#waiting.shift());) {
             this.#running++;
-            void this.#attempt(lease).finally(() => {
+            void (lease.lost ? this.#release(lease) : attempt(this.#shared, lease)).finally(() => {
                 this.#running--;
                 if (this.#isStopping) this.#changed.notify();
                 else this.#startJobs();
@@ -161,80 +163,7 @@ export class Worker<T> {
         }
     }
 
-    async #attempt(lease: Lease): Promise<void> {
-        if (lease.lost) return this.#nack(lease, { release: true });
-        const { item, attempt } = lease.id;
-        const { headers, body, contentType } = lease.delivery;
-        const { place } = lease;
-        const key = `${place.session.roomUid}/${place.queue}/${item}`;
-        const tx = new Transaction(place);
-        try {
-            const sent = decode(body, contentType);
-            const file = webhookFile(lease.delivery, sent);
-            const value = file ? await readWebhook(place, file) : sent;
-            const data = this.schema ? await check(this.schema, value).catch(rejectMisfit) : (value as T);
-            const job = (tx.job = new LeasedJob(lease, key, data));
-            const run = () => inTrace(headers, () => this.handler(job, tx));
-            const isSupervised = lease.delivery.keepsResult || this.options.timeoutMs;
-            const result = await (isSupervised ? this.#supervise(job, lease, run) : run());
-            if (job.reported) await job.reported;
-            // The handler may have returned early because of its signal.
-            if (lease.lost) throw lease.lost;
-            job.finish(tx, result);
-            if (file) tx.files.delete(file.path);
-            const ack = { parent: place.path, deliveries: [lease.id] };
-            if (tx.seal()) await tx.commit({ case: "ackDeliveries", value: ack }).catch(rejectCertain);
-            else await this.#leases.ack(lease);
-            this.#leases.drop(lease);
-        } catch (error) {
-            tx.seal();
-            await this.#nack(lease, { reject: error instanceof Reject, reason: messageOf(error, MAX_REASON_BYTES) });
-            if ((lease.lost as unknown) instanceof JobCancelled) return;
-            if (this.options.onError) this.options.onError(error, { key, item, attempt });
-            else console.error(`attempt ${attempt} at item ${item} of ${place.path} failed:`, error);
-        }
+    #release(lease: Lease): Promise<void> {
+        return this.#leases.nack(lease, { release: true });
     }
-
-    /** Aborts the job's signal when it is cancelled or out of time. */
-    async #supervise(job: LeasedJob<T>, lease: Lease, run: () => unknown): Promise<unknown> {
-        const { timeoutMs } = this.options;
-        const ended = new AbortController();
-        // If the watch fails, the next renewal notices a cancellation.
-        if (lease.delivery.keepsResult) watchForCancellation(job, lease, ended.signal).catch(() => {});
-        const expire = async (ms: number) => {
-            await sleep(ms, ended.signal);
-            throw lease.lose(new JobTimedOut(`the handler has taken more than ${ms} ms`));
-        };
-        try {
-            return await Promise.race([run(), ...(timeoutMs ? [expire(timeoutMs)] : [])]);
-        } finally {
-            ended.abort();
-        }
-    }
-
-    /** A nack may fail without harm, because the lease then expires. */
-    async #nack(lease: Lease, how: { release?: boolean; reject?: boolean; reason?: string }): Promise<void> {
-        this.#leases.drop(lease);
-        const pauseMs = FIRST_RETRY_MS * 2 ** Math.min(lease.id.attempt - 1, MAX_DOUBLINGS);
-        const defaultDelay = duration(pauseMs * (0.75 + Math.random() / 2));
-        const request = { parent: lease.place.path, deliveries: [lease.id], defaultDelay, ...how };
-        await lease.place.session.request("nackDeliveries", request).catch(() => {});
-    }
-}
-
-async function watchForCancellation(job: LeasedJob<unknown>, lease: Lease, signal: AbortSignal): Promise<void> {
-    await sleep(WATCH_AFTER_MS, signal);
-    for await (const { body } of lease.place.raw.watchJob({ name: job.resource }, { signal })) {
-        const kind = body.case === "eventBatch" ? body.value.events[0]?.kind : undefined;
-        if (kind?.case === "job" && kind.value.state === JobState.CANCELLED)
-            lease.lose(new JobCancelled(`the job ${job.id} was cancelled`));
-    }
-}
-
-function rejectCertain(error: unknown): never {
-    throw error instanceof TooLarge || error instanceof FieldInvalid ? unstorable("the job's writes", error) : error;
-}
-
-function rejectMisfit(cause: unknown): never {
-    throw new Reject(`the item does not fit its type: ${messageOf(cause)}`, { cause });
 }

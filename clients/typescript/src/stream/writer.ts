@@ -42,7 +42,8 @@ export class StreamWriter {
     /** The stream's size in bytes, including what is not sent yet. */
     length: number;
     #send: (data: Uint8Array, end: bigint) => Promise<AppendToStreamResponse>;
-    #onData?: (data: Uint8Array) => void;
+    /** Returns false to drop the data. */
+    #admit?: (data: Uint8Array) => boolean;
     #contentType: string;
     #end: bigint;
     #unsent = new Fifo<Uint8Array>();
@@ -58,13 +59,13 @@ export class StreamWriter {
         opened: AppendToStreamResponse,
         contentType: string,
         send: (data: Uint8Array, end: bigint) => Promise<AppendToStreamResponse>,
-        onData?: (data: Uint8Array) => void,
+        admit?: (data: Uint8Array) => boolean,
     ) {
         this.length = Number(opened.endOffset - opened.startOffset);
         this.#end = opened.endOffset;
         this.#contentType = contentType;
         this.#send = send;
-        this.#onData = onData;
+        this.#admit = admit;
     }
 
     /** Returns before the value is durable, unless much is unsent. Throws the error of an earlier append. */
@@ -80,7 +81,7 @@ export class StreamWriter {
 
     /** @internal */
     push(data: Uint8Array): Promise<void> {
-        this.#onData?.(data);
+        if (this.#admit?.(data) === false) return Promise.resolve();
         const step = isJson(this.#contentType) ? data.length : MAX_APPEND_BYTES;
         for (let start = 0; start < data.length; start += step) this.#unsent.push(data.subarray(start, start + step));
         this.#unsentBytes += data.length;

@@ -1,7 +1,7 @@
-import { ConditionFailed, FieldInvalid, StreamClosed, StreamFailed } from "conclave-client";
+import { ConditionFailed, FieldInvalid, RecordLimit, Reject, StreamClosed, StreamFailed } from "conclave-client";
 import { JobCancelled, JobFailed, JobNotFound, JobTimedOut } from "conclave-client";
 
-import { all, equal, fails, next, range, until } from "./support.mjs";
+import { all, equal, fails, gate, next, range, start, until } from "./support.mjs";
 
 const QUIET = { onError() {} };
 const aborted = ({ signal }) =>
@@ -58,7 +58,7 @@ export default {
                 await job.step("a", () => say("a"));
                 await say("b");
                 await job.step("c", () => say("c").then(() => job.attempt > 1 || Promise.reject(new Error("once"))));
-                await fails(job.step("a", Date.now), FieldInvalid, /two steps/);
+                await fails(job.step("a", Date.now), Reject, /two steps/);
             };
             if (job.data === "inside") await run((word) => write((out) => out.append(word)));
             else await write((out) => run((word) => out.append(word)));
@@ -70,22 +70,57 @@ export default {
         }
     },
 
-    async "a step runs again if it cannot keep its appends, and may not use the transaction"({ room }) {
-        await room.queue("jobs").configure({ maxBackoffMs: 0 });
-        void room.queue("jobs").work(async (job, tx) => {
-            if (job.data === "tx") return job.step("a", () => tx.state.put("a", 1));
-            const produce = async (out) => {
-                let emit;
-                const pumped = new Promise((resolve) => (emit = resolve)).then((text) => out.append(text));
-                await job.step("pump", () => (emit("a"), pumped));
-                await job.step("large", () => out.append("b".repeat(job.data)));
-            };
-            await room.stream(job.id).write(produce, { job });
-            if (job.attempt === 1) throw new Error("once");
-        }, QUIET);
-        const { id } = await room.queue("jobs").submit(300_000);
-        equal(textOf(await all(room.stream(id).follow({ job: id }))) === `a${"b".repeat(300_000)}`, true);
-        await fails((await room.queue("jobs").submit("tx")).result(), JobFailed, /after the step/);
+    async "a step may not use the transaction"({ room }) {
+        const handle = await start(room, (job, tx) => job.step("a", () => tx.state.put("a", 1)));
+        await fails(handle.result(), JobFailed, /after the step/);
+    },
+
+    async "a dead letter names its origin, and its redrive keeps key and steps"({ room, raw, parent }) {
+        const [keys, origin] = [[], gate()];
+        const handle = await start(room, async (job) => {
+            await job.step("pay", () => keys.push(job.key));
+            if (job.attempt === 1) throw new Reject("no mail");
+            return [job.key, job.tries];
+        });
+        await fails(handle.result(), JobFailed);
+        const stop = new AbortController();
+        const read = (job) => new Promise(() => stop.abort(origin.open(job.deadLetter)));
+        await room.queue("jobs.dead").work(read, { signal: stop.signal, drainMs: 0 });
+        const { queue, jobId, reason, attempts, failures } = await origin;
+        equal([queue, jobId, reason, attempts, failures[0].reason], ["jobs", handle.id, "rejected", 1, "no mail"]);
+        await raw.redriveItems({ parent: `${parent}/queues/jobs.dead` });
+        equal([await handle.result(), keys.length], [[keys[0], 1], 1]);
+    },
+
+    async "the cluster's limits on signals and children end a job, or reach the sender"({ room }) {
+        const handle = await start(room, async (job) => {
+            const group = job.data === "grouped" ? "a" : undefined;
+            return (await job.spawn("deeper", "jobs", 1, { group })).result();
+        });
+        await fails(handle.result(), JobFailed);
+        equal((await all(room.queue("jobs").jobs())).length < 20, true);
+        await fails((await room.queue("jobs").submit("grouped", { group: "a" })).result(), JobFailed, /group/);
+        const idle = await room.queue("unserved").submit(1);
+        await Promise.all(range(100).map((n) => idle.signal("word", n)));
+        await fails(idle.signal("word"), RecordLimit);
+    },
+
+    async "a pool's settings are changed one by one, listed and removed"({ client, room }) {
+        const pool = client.queue(room.name);
+        await pool.configure({ maxAttempts: 3, backoffMs: 500, perGroup: 5 });
+        equal(await pool.configure({ concurrency: 200, perGroup: null }), {
+            maxAttempts: 3,
+            backoffMs: 500,
+            concurrency: 200,
+        });
+        equal(
+            (await all(client.pools())).find(({ name }) => name === room.name),
+            { name: room.name, ...(await pool.settings()) },
+        );
+        for (const changes of [{ concurrency: 0 }, { perSecond: 1.5 }, { concurency: 1 }, {}])
+            await fails(pool.configure(changes), FieldInvalid);
+        await pool.reset();
+        equal(await pool.settings(), {});
     },
 
     async "a step that returns after its attempt was aborted is not kept"({ room }) {

@@ -40,3 +40,22 @@ export async function all(iterable, field) {
     for await (const item of iterable) items.push(field ? item[field] : item);
     return items;
 }
+
+/** Returns a promise that its own `open` resolves. */
+export function gate() {
+    const { promise, resolve } = Promise.withResolvers();
+    return Object.assign(promise, { open: resolve });
+}
+
+/** Starts a quiet worker on the queue `jobs`, without pauses between attempts, and submits a job with the data 1. */
+export async function start(room, handler, settings = {}, options = {}) {
+    await room.queue("jobs").configure({ maxBackoffMs: 0, ...settings });
+    void room.queue("jobs").work(handler, { onError() {}, ...options });
+    return room.queue("jobs").submit(1);
+}
+
+export async function inState(handle, state) {
+    let status;
+    for await (status of handle.watch()) if (status.state === state) return status;
+    throw new Error(`${show(status)} instead of the state ${state}`);
+}
