@@ -45,8 +45,9 @@ export function warnIfTooLong(prefix: string): void {
         return;
     warned.add(prefix);
     console.warn(
-        `the prefix "${prefix}" skips all rooms whose id has a slash, because their names keep ${GROUP_START} characters: ` +
-            `for those, use "${prefix.slice(0, GROUP_START)}", or one group such as "${prefix}42/"`,
+        `the prefix "${prefix}" skips all rooms whose id has a slash, ` +
+            `because their names keep ${GROUP_START} characters of it: ` +
+            `to cover those, use "${prefix.slice(0, GROUP_START)}", or one group such as "${prefix}42/"`,
     );
 }
 

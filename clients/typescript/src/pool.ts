@@ -138,6 +138,7 @@ export class Pool<T> {
             parent,
             raw,
             queue: this.name,
+            isPooled: true,
             path: `${parent}/queues/${this.name}`,
             // Without a stream, only the clock tells that a lease has ended in an outage.
             session: { roomUid, status: "connecting", request: request as Place["session"]["request"] },

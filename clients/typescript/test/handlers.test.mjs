@@ -1,8 +1,10 @@
 // Tests handlers in a `TestRoom`, without a cluster.
 
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import { ROOT_CONTEXT, SpanStatusCode, context, propagation, trace } from "@opentelemetry/api";
 import { JobFailed, RateLimited, Retry, StepFailed, WaitTimedOut, connect, signToken } from "conclave-client";
 import { TestRoom } from "conclave-client/testing";
 import { z } from "zod";
@@ -286,6 +288,48 @@ test("parents that fill all slots and await their own queue get an error, and th
     await fixture.advance(1);
     assert.deepEqual(await Promise.all(parents.map((parent) => parent.result())), ["done", "done"]);
     assert.match(warnings(), /job\.spawn/);
+});
+
+test("each attempt and each new step has a span with its error, and a child continues its parent's trace", async (t) => {
+    const [storage, spans] = [new AsyncLocalStorage(), []];
+    const startSpan = (name, _, outer = context.active()) => {
+        const parent = trace.getSpan(outer);
+        const span = { path: parent ? `${parent.path} > ${name}` : name, isRecording: () => true };
+        for (const method of ["setAttribute", "setAttributes", "recordException"]) span[method] = () => {};
+        span.setStatus = ({ code, message }) => (span.error = code === SpanStatusCode.ERROR && message);
+        span.end = () => spans.push(span.error ? `${span.path}: ${span.error}` : span.path);
+        return span;
+    };
+    const startActiveSpan = (name, work, span = startSpan(name)) =>
+        context.with(trace.setSpan(context.active(), span), () => work(span));
+    trace.setGlobalTracerProvider({ getTracer: () => ({ startSpan, startActiveSpan }) });
+    context.setGlobalContextManager({
+        active: () => storage.getStore() ?? ROOT_CONTEXT,
+        with: (inner, work) => storage.run(inner, work),
+        disable() {},
+    });
+    propagation.setGlobalPropagator({
+        inject: (from, headers) => (headers.path = trace.getSpan(from)?.path ?? "request"),
+        extract: (into, { path }) => trace.setSpan(into, { path }),
+    });
+    t.after(() => [trace, context, propagation].forEach((api) => api.disable()));
+
+    const fixture = new TestRoom();
+    await start(fixture.room, async (job) => {
+        await job.step("pay", () => job.tries > 1 || Promise.reject(new Error("declined")));
+        await (await job.spawn("child", "mails", 1)).result();
+    });
+    await fixture.settle();
+    void fixture.room.queue("mails").work(() => {});
+    await fixture.settle();
+    assert.deepEqual(spans.sort(), [
+        "request > process jobs",
+        "request > process jobs",
+        "request > process jobs > process mails",
+        "request > process jobs > step pay",
+        "request > process jobs > step pay: declined",
+        "request > process jobs: declined",
+    ]);
 });
 
 test("a prefix that is too long for ids with a slash gets one warning", async (t) => {

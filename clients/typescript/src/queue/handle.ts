@@ -62,7 +62,7 @@ export class JobHandle<Result = unknown, Progress = unknown> {
 
     /** Waits for what the handler returns. Throws `JobFailed` or `JobCancelled`. In a handler, use `job.spawn`. */
     async result(options?: Abortable): Promise<Result> {
-        const statuses = currentScope()?.job.watchOther(this, options) ?? this.watch(options);
+        const statuses = currentScope()?.job.watchOther(this, this.#ctx.parent, options) ?? this.watch(options);
         for await (const { state, result, error } of statuses) {
             if (state === "complete") return result as Result;
             if (state === "cancelled") throw new JobCancelled(`the job ${this.id} was cancelled`);

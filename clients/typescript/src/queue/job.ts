@@ -72,6 +72,7 @@ export interface Slots {
 
 /** A class, because an object literal with a getter is slow to create and to collect. Its parts are made on demand. */
 export class LeasedJob<T> implements Job<T> {
+    readonly key: string;
     readonly item: bigint;
     readonly attempt: number;
     readonly headers: Labels;
@@ -103,6 +104,7 @@ export class LeasedJob<T> implements Job<T> {
         slots: Slots,
         readonly data: T,
     ) {
+        this.key = lease.jobKey;
         this.item = lease.id.item;
         this.attempt = lease.id.attempt;
         this.headers = lease.delivery.headers;
@@ -118,10 +120,6 @@ export class LeasedJob<T> implements Job<T> {
 
     get id(): string {
         return `${this.#lease.place.queue}-${this.item}`;
-    }
-
-    get key(): string {
-        return this.#lease.jobKey;
     }
 
     get tries(): number {
@@ -247,7 +245,7 @@ export class LeasedJob<T> implements Job<T> {
         }
     }
 
-    /** Holds results back during an operation outside steps, because the code that awaits it may ask for an earlier one. */
+    /** Holds results back during an operation outside steps, whose caller may then ask for an earlier one. */
     awaited<R>(operation: Promise<R>): Promise<R> {
         if (this.isInStep) return operation;
         this.awaitedCalls++;
@@ -285,8 +283,9 @@ export class LeasedJob<T> implements Job<T> {
     }
 
     /** Watches another job for `handle.result`, which keeps this job's slot. */
-    watchOther<Result, Progress>(handle: JobHandle<Result, Progress>, options?: Abortable) {
-        const isOwnQueue = handle.id.replace(/-\d+$/, "") === this.#lease.place.queue;
+    watchOther<Result, Progress>(handle: JobHandle<Result, Progress>, parent: string, options?: Abortable) {
+        const { queue, isPooled } = this.#lease.place;
+        const isOwnQueue = handle.id.replace(/-\d+$/, "") === queue && (isPooled || parent === this.parent);
         return isOwnQueue ? this.#slots.deadlocks.watch(this.#lease, handle, options) : handle.watch(options);
     }
 

@@ -11,7 +11,7 @@ import { inScope } from "./scope.js";
 
 /** Time for which later results wait for the handler to reach a stored step. After that, the handler has changed. */
 const EXPECT_STEP_MS = 250;
-/** Time for which results wait for calls that the handler may be awaiting. After that, it makes them without a pause. */
+/** Time for which results wait for calls that the handler may be awaiting. Endless calls must not starve them. */
 const EXPECT_CALLS_MS = 2000;
 /** Time for which work outside steps can keep a job from parking, and the interval at which that is checked. */
 const ACTIVITY_MS = 30_000;
@@ -195,7 +195,8 @@ export class Replay {
     #mustHold(number: number): boolean {
         while (this.#delivered.has(this.#expected.at(-1) ?? "")) this.#expected.pop();
         const isEarly = number > (this.journal.get(this.#expected.at(-1) ?? "")?.number ?? Infinity);
-        const ms = this.#forCalls.left(this.job.awaitedCalls > 0) || this.#forStep.left(isEarly);
+        const callsMs = this.#forCalls.left(this.job.awaitedCalls > 0);
+        const ms = Math.max(callsMs, this.#forStep.left(isEarly && callsMs === 0));
         if (ms > 0) this.#wakeAfter(ms);
         return ms > 0;
     }

@@ -14,6 +14,8 @@ export interface Place extends Committer {
     queue: string;
     /** The queue's resource name. */
     path: string;
+    /** True if the worker also serves the queues of this name in other rooms. */
+    isPooled?: boolean;
     room(): Room;
     /** Called once for each delivery, when the worker is done with it. */
     leave?(): void;
