@@ -383,6 +383,22 @@ async def test_handler_that_swallows_its_parking_can_do_nothing_more(caplog):
     assert not caplog.records
 
 
+async def test_handler_that_swallows_the_cancellation_of_its_job_starts_no_step():
+    began, calls = asyncio.Event(), []
+
+    async def stubborn(job, tx):
+        with contextlib.suppress(asyncio.CancelledError):
+            began.set()
+            await asyncio.Event().wait()
+        await job.step("pay", lambda: calls.append("pay"))
+
+    room, handle = await start(stubborn)
+    await began.wait()
+    await handle.cancel()
+    await room.settle()
+    assert (calls, room.failures) == ([], [])
+
+
 async def test_job_does_not_park_while_a_step_runs():
     calls = []
 

@@ -9,7 +9,7 @@ import math
 import random
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -33,6 +33,7 @@ DEADLOCK_SECONDS = 2.0
 #: Time after which a job with a handle is watched for its cancellation. Shorter jobs are spared that call.
 WATCH_AFTER_SECONDS = 0.2
 STREAM_CUT = "a retry could not repeat a part of the data"
+_NO_LIMIT = nullcontext()
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,37 +48,27 @@ class Work:
     is_named: bool = False
 
 
+@dataclass(slots=True, eq=False)
 class Attempt:
-    """Calls `on_handled` once the handler needs no slot, and `on_doubt` if the lease may have ended."""
-
-    def __init__(
-        self,
-        work: Work,
-        place: Place,
-        delivery: v1.Delivery,
-        on_handled: Callable[[], None],
-        on_doubt: Callable[[], None],
-    ) -> None:
-        self.place = place
-        #: The end of the attempt's time, by `time.monotonic`.
-        self.deadline = math.inf
-        self.job: Job[Any] | None = None
-        #: True once the delivery has been given back under the running handler.
-        self.is_abandoned = False
-        self._work = work
-        self._delivery = delivery
-        self._on_handled: Callable[[], None] | None = on_handled
-        self._on_doubt = on_doubt
-        self._run: Run | None = None
-        self._task: asyncio.Task[None] | None = None
+    _work: Work
+    place: Place
+    _delivery: v1.Delivery
+    #: Called once the handler needs no slot.
+    _on_handled: Callable[[], None] | None = None
+    #: Called if the lease may have ended.
+    _on_doubt: Callable[[], None] | None = None
+    #: The end of the attempt's time, by `time.monotonic`.
+    deadline: float = math.inf
+    #: Set while the handler runs. Afterwards the cycle would leave both objects to the garbage collector.
+    job: Job[Any] | None = None
+    #: True once the delivery has been lost or given back under the running handler.
+    is_abandoned: bool = False
+    _run: Run | None = None
+    _task: asyncio.Task[None] | None = None
 
     @property
     def is_first(self) -> bool:
         return self._delivery.id.attempt == 1 and not self._work.is_named
-
-    @property
-    def is_handling(self) -> bool:
-        return self.job is not None and self._on_handled is not None
 
     @property
     def is_leaving(self) -> bool:
@@ -86,7 +77,7 @@ class Attempt:
     def run_of(self, job: Job[Any]) -> Run:
         if self._run is None:
             self._run = Run(job, self)
-            if not self.is_handling:
+            if self.is_abandoned or self.job is None:
                 self._run.turns.close()
         return self._run
 
@@ -107,13 +98,16 @@ class Attempt:
                 self._report_unsettled(error)
 
     def cancel(self) -> None:
+        self.is_abandoned = True
+        if self._run:
+            self._run.turns.close()
         if self.job:
             self.job.is_cancelled = True
         if self._task:
             self._task.cancel()
 
     def abandon(self) -> None:
-        self.is_abandoned = True
+        """Also frees the slot at once, because the handler may swallow its cancellation."""
         self.cancel()
         self._release()
 
@@ -141,6 +135,7 @@ class Attempt:
 
     def _release(self) -> None:
         on_handled, self._on_handled = self._on_handled, None
+        self.job = None
         if self._run:
             self._run.turns.close()
         if on_handled:
@@ -198,7 +193,7 @@ class Attempt:
         self.deadline = time.monotonic() + (timeout or math.inf)
         watching = asyncio.create_task(self._watch(job)) if job.delivery.keeps_result else None
         try:
-            async with asyncio.timeout(timeout):
+            async with asyncio.timeout(timeout) if timeout else _NO_LIMIT:
                 result = self._work.handler(job, tx)
                 return await result if inspect.isawaitable(result) else result
         finally:
@@ -215,7 +210,8 @@ class Attempt:
             async for _ in self.place.raw.watch_job(v1.WatchJobRequest(name=job._name())):
                 pass
         # Whatever has ended the watch, the renewal finds out whether the lease lasts.
-        self._on_doubt()
+        if self._on_doubt:
+            self._on_doubt()
 
     async def _commit(self, tx: Transaction) -> None:
         place, delivery = self.place, self._delivery.id

@@ -4,6 +4,7 @@ import asyncio
 import math
 import threading
 import time
+from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import suppress
@@ -21,6 +22,8 @@ RENEWALS_PER_LEASE = 4
 CHECK_SECONDS = 0.1
 #: Time without an answer after which the worker's loop counts as blocked.
 BLOCKED_SECONDS = 0.2
+#: Number of settled deliveries to remember. A resumed stream can repeat a whole window of them just after their end.
+MAX_SETTLED = 4096
 
 
 @dataclass(slots=True, eq=False)
@@ -63,6 +66,7 @@ class Leases:
         list_held: Callable[[], Awaitable[list[Held]]],
     ) -> None:
         self.by_item: dict[tuple[str, int], Lease] = {}
+        self._settled: OrderedDict[tuple[str, int, int], None] = OrderedDict()
         self._raw = raw
         self._queue = queue
         # Reading the queue's own setting would need another scope, but its deliveries show it.
@@ -76,9 +80,12 @@ class Leases:
 
     def add(self, place: Place, delivery: v1.Delivery) -> Lease | None:
         """Returns `None` for a delivery that a resumed stream repeats."""
-        item = place.path, delivery.id.item
+        id = delivery.id
+        if (place.uid, id.item, id.attempt) in self._settled:
+            return None
+        item = place.path, id.item
         if earlier := self.by_item.get(item):
-            if earlier.delivery.id.attempt >= delivery.id.attempt:
+            if earlier.delivery.id.attempt >= id.attempt:
                 return None
             self.lose(earlier)
         remaining = delivery.lease_remaining
@@ -96,6 +103,14 @@ class Leases:
     def remove(self, lease: Lease) -> bool:
         item = lease.key
         return self.by_item.get(item) is lease and self.by_item.pop(item) is lease
+
+    def settle(self, lease: Lease) -> None:
+        """Removes a lease whose job has ended or parked."""
+        if self.remove(lease):
+            id = lease.delivery.id
+            self._settled[lease.place.uid, id.item, id.attempt] = None
+            if len(self._settled) > MAX_SETTLED:
+                self._settled.popitem(last=False)
 
     def lose(self, lease: Lease) -> None:
         if self.remove(lease):

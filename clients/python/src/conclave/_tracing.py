@@ -45,6 +45,8 @@ def headers(own: Mapping[str, str] | None = None) -> dict[str, str]:
 
 def adopt(item_headers: Mapping[str, str]) -> None:
     """Continues an item's trace for the rest of the current task."""
+    if not item_headers:
+        return
     if "traceparent" in item_headers:
         found = {name: item_headers.get(name, "") for name in ["traceparent", "tracestate"]}
         # gRPC refuses a call whose metadata has other characters.

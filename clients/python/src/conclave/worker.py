@@ -151,7 +151,7 @@ class Worker[T = Any]:
 
     async def _cancel_jobs(self) -> None:
         for attempt in self._attempts.values():
-            if attempt.job and attempt.is_handling:
+            if attempt.job:
                 attempt.job.is_cancelled = True
         await _tasks.cancel(*self._started.values())
 
@@ -178,7 +178,7 @@ class Worker[T = Any]:
     def _abandon(self, lease: Lease) -> None:
         self._waiting.pop(lease, None)
         attempt = self._attempts.get(lease)
-        if attempt and attempt.job and attempt.is_handling:
+        if attempt and attempt.job:
             # A job can wake before its worker has learned that it has parked.
             if not attempt.is_leaving:
                 log.warning("job %s has lost its lease, or was cancelled", attempt.job.key)
@@ -193,7 +193,7 @@ class Worker[T = Any]:
             _deadlocks.slot.set((self._guard, lease))
             await attempt.process()
         finally:
-            self._leases.remove(lease)
+            self._leases.settle(lease)
             del self._started[lease], self._attempts[lease]
             lease.place.running -= 1
             if not lease.place.running:
@@ -201,7 +201,7 @@ class Worker[T = Any]:
 
     def _free_slot(self, lease: Lease) -> None:
         if self._attempts[lease].is_abandoned:
-            self._leases.remove(lease)
+            self._leases.settle(lease)
         self._free_slots += 1
         self._start_jobs()
 

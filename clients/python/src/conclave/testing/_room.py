@@ -72,13 +72,13 @@ class FakeRoom(Room):
 
     def _dispatch(self) -> None:
         for record, attempt in self._attempts.values():
-            if record.job.state == v1.JobState.JOB_STATE_CANCELLED and attempt.is_handling:
+            if record.job.state == v1.JobState.JOB_STATE_CANCELLED and not attempt.is_abandoned:
                 attempt.cancel()
         for record in self._jobs.ready():
             if record.queue in self._handlers:
                 work, record.max_attempts = self._handlers[record.queue]
                 place = Place(self.raw, self.path, self.name, record.queue, lambda: self)
-                attempt = Attempt(work, place, record.deliver(), lambda: None, lambda: None)
+                attempt = Attempt(work, place, record.deliver())
                 task = asyncio.create_task(attempt.process(), context=contextvars.Context())
                 self._attempts[task] = record, attempt
                 task.add_done_callback(self._attempts.pop)
