@@ -83,6 +83,20 @@ test("the loser of a race does not park the work that follows it", async () => {
     assert.equal((await handle.status()).result, "done");
 });
 
+test("a race keeps a winner that the handler reaches late", async () => {
+    const [{ room }, slow, winners] = [new TestRoom(), gate(), []];
+    const handle = await start(room, async (job) => {
+        const late = delay(20).then(() => job.step("late", () => "late"));
+        const steps = [job.step("slow", () => slow.then(() => "slow")), late];
+        winners.push(await Promise.race(steps));
+        slow.open();
+        await Promise.all(steps);
+        failOnce(job);
+    });
+    await handle.result();
+    assert.deepEqual(winners, ["late", "late"]);
+});
+
 test("a handler that goes back to an earlier wait parks at once", async (t) => {
     const [fixture, warnings] = [new TestRoom(), warningsOf(t)];
     const handle = await start(fixture.room, async (job) => {
@@ -165,7 +179,7 @@ test("a step that finishes just after its neighbour has failed is kept", async (
     const [{ room }, refunds] = [new TestRoom(), []];
     const handle = await start(room, (job) => {
         const lookup = job.step("lookup", () => failOnce(job));
-        const afterLookup = () => lookup.catch(() => delay(1));
+        const afterLookup = () => lookup.catch(() => delay(20));
         return Promise.all([lookup, job.step("refund", () => afterLookup().then(() => refunds.push(job.attempt)))]);
     });
     await handle.result();

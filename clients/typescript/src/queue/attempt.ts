@@ -54,7 +54,7 @@ export async function attempt<T>(work: Work<T>, lease: Lease): Promise<void> {
         const ack = { parent: place.path, deliveries: [lease.id] };
         if (tx.seal()) await tx.commit({ case: "ackDeliveries", value: ack }).catch(rejectCertain);
         else await leases.ack(lease);
-        leases.finish(lease);
+        if (place.isPooled) leases.finish(lease);
     } catch (thrown) {
         const remark = (await job?.settleFailure(thrown)) ?? "";
         if (job?.isParked) {

@@ -30,8 +30,6 @@ export interface Nack {
 export class Lease {
     readonly id: DeliveryId;
     readonly key: string;
-    /** Differs for each delivery, also after a queue or a room was deleted and created again. */
-    readonly identity: string;
     /** The lease's end, by `performance.now`. */
     end: number;
     isRenewing = false;
@@ -46,8 +44,12 @@ export class Lease {
     ) {
         this.id = present(delivery.id);
         this.key = `${place.parent}/${this.id.item}`;
-        this.identity = `${place.session.roomUid}/${delivery.revision}/${this.id.item}/${this.id.attempt}`;
         this.end = performance.now() + remainingMs;
+    }
+
+    /** Differs for each delivery, also after a queue or a room was deleted and created again. */
+    get identity(): string {
+        return `${this.place.session.roomUid}/${this.delivery.revision}/${this.id.item}/${this.id.attempt}`;
     }
 
     get jobKey(): string {
@@ -89,7 +91,7 @@ export class Leases {
         const lease = new Lease(place, delivery, remainingMs);
         const earlier = this.#byItem.get(lease.key);
         if (earlier && earlier.id.attempt >= lease.id.attempt) return undefined;
-        if (this.#finished.some((set) => set.has(lease.identity))) return undefined;
+        if (this.#finished.some((set) => set.size > 0 && set.has(lease.identity))) return undefined;
         earlier?.lose();
         this.leaseMs = Math.max(this.leaseMs, remainingMs);
         this.#byItem.set(lease.key, lease);
@@ -103,7 +105,7 @@ export class Leases {
         if (this.#byItem.get(lease.key) === lease) this.#byItem.delete(lease.key);
     }
 
-    /** Notes that a delivery was acknowledged or parked. */
+    /** Notes that a delivery was ended by a call that has no order with the stream of deliveries. */
     finish(lease: Lease): void {
         const [newer] = this.#finished;
         if (newer.add(lease.identity).size === REMEMBERED) this.#finished = [new Set(), newer];

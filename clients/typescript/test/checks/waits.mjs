@@ -138,6 +138,34 @@ export default {
         equal(winners, ["signal", "signal"]);
     },
 
+    async "a child that ended unobserved wins a later race"({ room }) {
+        const winners = [];
+        void room.queue("children").work(() => "child");
+        const handle = await start(room, async (job) => {
+            const child = await job.spawn("child", "children", 1);
+            await job.step("meanwhile", () => room.job(child.id).result());
+            const step = job.step("step", () => "step");
+            winners.push(await Promise.race([step, child.result()]));
+            await step;
+            failOnce(job);
+        });
+        await handle.result();
+        equal(winners, ["child", "child"]);
+    },
+
+    async "a branch that opens writers repeats nothing when another branch wakes the job"({ room }) {
+        const handle = await start(room, (job) => {
+            const write = async () => {
+                for (const word of "abc") await room.stream("a").write((out) => out.append(word), { job });
+            };
+            return Promise.all([write(), job.waitFor("go")]);
+        });
+        await inState(handle, "parked");
+        await handle.signal("go");
+        await handle.result();
+        equal((await room.stream("a").read()).text, "abc");
+    },
+
     async "a stream outlasts waits without repetitions, and restarts only after a failure"({ room }) {
         const seen = [];
         const handle = await start(room, async (job) => {
