@@ -154,11 +154,11 @@ export default {
     },
 
     async "a branch that opens writers repeats nothing when another branch wakes the job"({ room }) {
-        const handle = await start(room, (job) => {
+        const handle = await start(room, async (job) => {
             const write = async () => {
                 for (const word of "abc") await room.stream("a").write((out) => out.append(word), { job });
             };
-            return Promise.all([write(), job.waitFor("go")]);
+            await Promise.all([write(), job.waitFor("go")]);
         });
         await inState(handle, "parked");
         await handle.signal("go");
