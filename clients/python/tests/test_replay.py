@@ -11,6 +11,7 @@ import conclave
 from conclave import errors
 from conclave._replay import failures, turns
 from conclave.testing import BlockingFakeRoom, FakeRoom
+from conclave.testing._calls import Calls
 
 HOUR = 3600
 
@@ -19,6 +20,22 @@ class Declined(Exception):
     def __init__(self, *, code):
         super().__init__(f"declined with {code}")
         self.code = code
+
+
+async def dawdle():
+    """Takes longer than a worker lets the event loop drain."""
+    for _ in range(5 * turns.DRAIN_ITERATIONS):
+        await asyncio.sleep(0)
+
+
+@pytest.fixture(autouse=True, params=["fast", "slow"])
+def calls_of_any_speed(request, monkeypatch):
+    async def slowly(*arguments, call=Calls.call):
+        await dawdle()
+        return await call(*arguments)
+
+    if request.param == "slow":
+        monkeypatch.setattr(Calls, "call", slowly)
 
 
 async def start(handler, *, loses_commit=False, **options):
@@ -113,8 +130,8 @@ async def test_step_beside_a_failure_finishes_and_is_kept():
 
         async def refund():
             await failed.wait()
-            for _ in range(200):
-                await asyncio.sleep(0)
+            for _ in range(5):
+                await dawdle()
             refunds.append(job.attempt)
 
         try:
@@ -206,6 +223,7 @@ async def test_race_of_steps_keeps_its_winner_although_both_have_finished(fails)
 async def test_race_of_waits_keeps_its_winner_after_both_have_ended(winner):
     async def race(job, tx):
         async def signal():
+            await job.progress("writing")
             await job.progress("asking")
             await job.wait_for("approval")
 
@@ -218,6 +236,36 @@ async def test_race_of_waits_keeps_its_winner_after_both_have_ended(winner):
     await handle.signal("approval")
     await room.advance(2 * HOUR)
     assert await handle.result() == winner
+
+
+async def test_race_at_the_top_of_a_handler_is_won_by_the_earliest_of_many_waits():
+    async def race(job, tx):
+        return await first_of(**{name: job.sleep(name, 10 - number) for number, name in enumerate("abcdefgh")})
+
+    room, handle = await start(race)
+    await room.settle()
+    room.jump(10)
+    assert await handle.result() == "h"
+
+
+async def test_recorded_winner_is_awaited_if_the_replay_reaches_it_late(monkeypatch):
+    monkeypatch.setattr(turns, "PATIENCE_SECONDS", HOUR)
+    winners = []
+
+    async def race(job, tx):
+        won = asyncio.Event()
+
+        async def late():
+            await dawdle()
+            await job.step("late", lambda: None)
+
+        early = asyncio.create_task(job.step("early", won.wait))
+        winners.append(await first_of(early=asyncio.shield(early), late=late()))
+        won.set()
+        await early
+
+    await finish(race, loses_commit=True)
+    assert winners == ["late", "late"]
 
 
 async def test_signal_wins_against_a_long_step_which_the_replay_does_not_start():
@@ -243,7 +291,10 @@ async def test_signal_that_came_during_a_step_is_delivered_before_it(monkeypatch
     winners = []
 
     async def race(job, tx):
+        # The signal's branch needs several iterations of the event loop to end.
         signal = asyncio.create_task(job.wait_for("stop"))
+        for _ in range(10):
+            signal = asyncio.gather(signal)
         await job.step("first", lambda: None)
         winners.append(await first_of(signal=signal, step=job.step("b", lambda: job.room.job(job.id).signal("stop"))))
 
@@ -295,6 +346,7 @@ async def test_step_beside_a_stream_runs_once_and_the_retry_warns(caplog):
 async def test_large_output_of_a_step_survives_a_wake_and_its_loss_in_a_retry_fails_the_stream(fails, state):
     async def answer(job, tx):
         async with job.room.stream("a").writer(job) as out:
+            await out.append("a")
             await job.step("large", lambda: out.append("a" * 300_000))
             if fails and job.attempt == 1:
                 raise conclave.Retry("again", 0)
@@ -302,7 +354,7 @@ async def test_large_output_of_a_step_survives_a_wake_and_its_loss_in_a_retry_fa
 
     room, status = await finish(answer)
     stream = await room.stream("a").describe()
-    assert (status.state, stream.end_offset) == ("complete", 0 if fails else 300_000)
+    assert (status.state, stream.end_offset) == ("complete", 1 if fails else 300_001)
     assert conclave.v1.StreamState.Name(stream.state).endswith(state)
 
 
@@ -350,6 +402,19 @@ async def test_wake_of_one_branch_does_not_unmute_the_earlier_text_of_another():
 
     room, _ = await finish(answer)
     assert (await room.stream("a").read()).text == "a" * 200
+
+
+async def test_second_writer_does_not_restart_a_kept_stream():
+    async def answer(job, tx):
+        with contextlib.suppress(KeyError):
+            async with job.room.stream("a").writer(job):
+                raise KeyError
+        async with job.room.stream("a").writer(job) as out:
+            await job.step("large", lambda: out.append("a" * 300_000))
+            await job.sleep("pause", 60)
+
+    room, _ = await finish(answer)
+    assert (await room.stream("a").describe()).end_offset == 300_000
 
 
 async def test_handler_that_no_longer_reaches_its_wait_starts_its_stream_anew():
@@ -403,8 +468,8 @@ async def test_job_does_not_park_while_a_step_runs():
     calls = []
 
     async def pay():
-        for _ in range(500):
-            await asyncio.sleep(0)
+        for _ in range(5):
+            await dawdle()
         calls.append("pay")
 
     async def both(job, tx):

@@ -42,7 +42,9 @@ class Turns:
         self._journal = journal
         self._owner = owner
         self._flush = flush
-        self._is_loaded = is_first
+        self._loaded = asyncio.Event()
+        if is_first:
+            self._loaded.set()
         self._has_left = self._is_closed = False
         self._asks: dict[asyncio.Future[v1.JobStep], str] = {}
         self._starts: list[asyncio.Future[None]] = []
@@ -52,6 +54,7 @@ class Turns:
         #: The recorded steps that the handler has not asked for, in their order.
         self._expected: dict[str, int] = {}
         self._undelivered: set[str] = set()
+        #: A step that was stored after the last delivery. If nothing else is awaited, its result needs no drain.
         self._just_written = ""
         self._awaited_calls = self._background_work = self._iterations = 0
         self._changed = asyncio.Event()
@@ -74,9 +77,11 @@ class Turns:
             raise asyncio.CancelledError
 
     async def load(self) -> None:
+        """Waits for the journal. All callers go on together, so that none is late for a race."""
+        if not self._loaded.is_set():
+            self._wake()
+            await self._loaded.wait()
         await self.enter()
-        if not self._is_loaded:
-            await self.call(lambda: asyncio.sleep(0))
 
     async def call(self, call: Call) -> None:
         """Makes a call in its turn, also if the caller is cancelled."""
@@ -145,6 +150,7 @@ class Turns:
     def close(self) -> None:
         self._is_closed = self.is_leaving = self._has_left = True
         self._may_go_on.set()
+        self._loaded.set()
         self._stop_timer()
         for future in (self._task, self._watching, *self._asks, *self._starts, *(done for _, done in self._calls)):
             if future:
@@ -163,7 +169,7 @@ class Turns:
 
     async def _run(self) -> None:
         try:
-            if not self._is_loaded:
+            if not self._loaded.is_set():
                 await self._load()
             while self._calls or not self._is_closed:
                 self._changed.clear()
@@ -180,7 +186,8 @@ class Turns:
         ended.sort(key=lambda step: step.number)
         self._expected = {step.name: step.number for step in ended if step.kind == step.KIND_WORK}
         self._undelivered = {step.name for step in ended}
-        self._recorded, self._is_loaded = self._journal.highest, True
+        self._recorded = self._journal.highest
+        self._loaded.set()
 
     async def _act(self) -> bool:
         """Does the most urgent thing. Returns false if there is none."""
@@ -236,6 +243,7 @@ class Turns:
         if (is_replaying and self._awaited_calls) or self._waits_for_step_before(step.number):
             return False
         del self._asks[ask]
+        self._just_written = ""
         self._undelivered.discard(step.name)
         self.delivered = max(self.delivered, step.number)
         ask.set_result(step)
