@@ -13,6 +13,7 @@ cp -R "$root/clients/python" "$folder/build/clients"
 cd "$folder/build/clients/python"
 "$python" -m hatchling build --target wheel --directory "$folder/dist"
 "$python" -m pip install --quiet --disable-pip-version-check --no-index --no-deps --target "$folder/site" "$folder"/dist/*.whl
+cp -R "$root/clients/examples/desk" "$folder"
 cp README.md "$folder/build/docs/python-readme.md"
 cp "$root/README.md" "$folder/build/docs/readme.md"
 mv tests "$folder/build/docs" "$folder"
