@@ -271,15 +271,16 @@ test("a changed handler finds its steps by name, and may not change their kinds"
 });
 
 test("a wait inside a step, or a value that does not fit its schema, fails the job at once", async () => {
-    const { room } = new TestRoom();
-    const inside = await start(room, (job) =>
-        job.data === 1 ? job.step("a", () => job.sleep("b", 1)) : job.waitFor("n", { schema: z.number() }),
-    );
+    const [{ room }, tries] = [new TestRoom(), new Set()];
+    const inside = await start(room, (job) => {
+        tries.add(job.tries);
+        return job.data === 1 ? job.step("a", () => job.sleep("b", 1)) : job.waitFor("n", { schema: z.number() });
+    });
     const misfit = await room.queue("jobs").submit(2);
     await misfit.signal("n", "seven");
     await assert.rejects(inside.result(), /a step cannot sleep/);
     await assert.rejects(misfit.result(), JobFailed);
-    assert.deepEqual([(await inside.status()).attempt, (await misfit.status()).attempt], [1, 1]);
+    assert.deepEqual([...tries], [1]);
     assert.throws(() => new Retry({ delayMs: NaN }), /delayMs/);
 });
 

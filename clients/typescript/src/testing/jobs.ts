@@ -176,6 +176,7 @@ export class MemoryJobs {
             if (child && state === JobState.CANCELLED) this.end(this.find(child), state);
         }
         this.onEnd(job);
+        record.attempt = 0;
         const parent = this.all.get(record.parent);
         const wait = parent?.openWaits.find(({ child }) => child === record.id);
         if (!parent || !wait) return;
