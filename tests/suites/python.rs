@@ -32,6 +32,7 @@ files!(
     edges,
     grants,
     ip_families,
+    job_commands,
     letters,
     lives,
     models,

@@ -70,7 +70,7 @@ pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
     let output = flags.output;
     match command {
         RoomCommand::Queue { command } => queue::run(&flags.connect().await?, output, command).await,
-        RoomCommand::Jobs { command } => jobs::run(&flags.connect().await?, output, command).await,
+        RoomCommand::Jobs { command } => Box::pin(jobs::run(flags, command)).await,
         RoomCommand::Streams { command } => streams::run(&flags.connect().await?, output, command).await,
         RoomCommand::Messaging { command } => messaging::run(&flags.connect().await?, output, command).await,
         RoomCommand::Sync { command } => documents::run(&flags.connect().await?, output, command).await,

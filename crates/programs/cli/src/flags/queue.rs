@@ -238,6 +238,9 @@ pub struct NackArgs {
     /// Dead-letter the items immediately instead of retrying them
     #[arg(long)]
     pub reject: bool,
+    /// Do not count the failure as an attempt, as after a rate limit; an item is spared 100 times
+    #[arg(long, conflicts_with = "reject")]
+    pub spare: bool,
     /// Human-readable reason, at most 256 bytes
     #[arg(long, value_parser = text_parser_with_max_bytes(MAX_REASON_BYTES))]
     pub reason: Option<String>,

@@ -8,7 +8,7 @@ use prost_types::Timestamp;
 use serde_json::{Value, json};
 
 use super::{body, print};
-use crate::flags::Output;
+use crate::flags::{ClientFlags, Output};
 
 /// Prints records as a table or as a JSON array.
 pub fn list(output: Output, columns: &[&str], records: impl IntoIterator<Item = Vec<Value>>) -> Result<()> {
@@ -48,6 +48,15 @@ pub fn new_key(output: Output, key: &str, mut description: Value, explanation: &
     Ok(())
 }
 
+/// Prints a signed path as a URL of the gateway that the command has called.
+pub fn signed_url(flags: &ClientFlags, path: &str, expire_time: Option<Timestamp>) -> Result<()> {
+    let url = flags.url() + path;
+    match flags.output {
+        Output::Table => print::line(&url),
+        Output::Json => print::text(&print::document(&json!({"url": url, "expire_time": time(expire_time)}))?),
+    }
+}
+
 /// Returns a record as a JSON object whose fields are the columns.
 pub fn object(columns: &[&str], record: Vec<Value>) -> Value {
     columns.iter().copied().zip(record).collect()
@@ -73,7 +82,8 @@ pub fn id(resource_name: &str) -> &str {
     resource_name.rsplit('/').next().unwrap_or_default()
 }
 
-fn cell(value: &Value) -> String {
+/// Returns a value as one line of a table.
+pub fn cell(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => body::line(text.as_bytes()),

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use self::remote::Remote;
 pub use self::sync::open_mounted;
-use super::access_output::{optional, time};
+use super::access_output::{optional, signed_url, time};
 use super::events::{self, RECONNECT_FOR};
 use super::print;
 use crate::flags::{ClientFlags, FilesCommand, Output};
@@ -53,7 +53,8 @@ pub async fn run(flags: &ClientFlags, command: FilesCommand) -> Result<()> {
                 once,
                 ..Default::default()
             };
-            print_url(flags, &client.sign_file_url(request).await?)
+            let signed = client.sign_file_url(request).await?;
+            signed_url(flags, &signed.path, signed.expire_time)
         }
         FilesCommand::Watch { room, prefix, follow } => {
             let request = v1::WatchFilesRequest {
@@ -79,14 +80,6 @@ pub fn describe_change(change: &v1::FileChange) -> (&'static str, String, Value)
     };
     let fields = json!({"change": word, "path": path, "new_path": new_path, "etag": etag, "size_bytes": size_bytes});
     ("file_change", format!("{path}  {word}{detail}"), fields)
-}
-
-fn print_url(flags: &ClientFlags, signed: &v1::SignFileUrlResponse) -> Result<()> {
-    let url = flags.url() + &signed.path;
-    match flags.output {
-        Output::Table => print::line(&url),
-        Output::Json => print::text(&print::document(&json!({"url": url, "expire_time": time(signed.expire_time)}))?),
-    }
 }
 
 /// Prints folders, which have only a path, and then files.

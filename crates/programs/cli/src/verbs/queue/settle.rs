@@ -31,6 +31,7 @@ pub async fn nack(client: &Client, output: Output, nack: NackArgs) -> Result<()>
         deliveries: ids(&given.deliveries),
         delay: nack.delay.map(TryInto::try_into).transpose()?,
         reject: nack.reject,
+        spare: nack.spare,
         reason: nack.reason.unwrap_or_default(),
         ..Default::default()
     };
