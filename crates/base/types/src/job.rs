@@ -15,6 +15,18 @@ pub const MAX_PROGRESS_BYTES: usize = 4 << 10;
 pub const MAX_STEP_NAME_BYTES: usize = 128;
 /// Number of open streams of one job. The command that ends the job closes them all.
 pub const MAX_JOB_STREAMS: usize = 16;
+/// Number of open waits of one job, children included. A signal searches them all.
+pub const MAX_OPEN_WAITS: u32 = 1_000;
+/// Number of waits in the life of one job. Each wake replays all that have ended.
+pub const MAX_WAITS: u32 = 10_000;
+/// Number of generations below a job that has no parent. It ends a handler that spawns itself for ever.
+pub const MAX_CHILD_DEPTH: u32 = 16;
+/// Number of signals that a job keeps until it waits for them. Together they have at most [`MAX_RESULT_BYTES`].
+pub const MAX_KEPT_SIGNALS: u32 = 100;
+/// Number of an item's failures that a worker can exempt from the queue's attempts.
+pub const MAX_SPARED_ATTEMPTS: u32 = 100;
+/// Time for which a child's result is kept, unless its parent asks for another.
+pub const CHILD_KEEP_RESULT_MS: u64 = 24 * 60 * 60 * 1_000;
 pub const MAX_APPEND_BYTES: usize = 256 << 10;
 /// Total size of a room's streams, and also of the records and results of its jobs.
 pub const MAX_ROOM_OUTPUT_BYTES: u64 = 1 << 30;

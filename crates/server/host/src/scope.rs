@@ -94,12 +94,19 @@ pub fn check_method(claims: &Claims, method: &Method, resource: Resource<'_>) ->
             check(claims, Scope::QueuesSubmit, resource).or_else(|_| check(claims, Scope::QueuesRead, resource))
         }
         "CancelJob" | "DeleteJob" => check(claims, Scope::QueuesSubmit, resource),
+        "SignalJob" => match resource {
+            Resource::Queue(queue) if claims.rights.may_submit_to_queue(queue) => Ok(()),
+            _ => need(
+                matches!(resource, Resource::Queue(queue) if claims.rights.may_signal_queue(queue)),
+                "queues.signal",
+            ),
+        },
         "ListSecrets" => check_may_read_any_secret(claims),
         // Their handlers check each key, write, topic or recipient that the request names.
         "DeleteEntries" | "ListEntries" | "ListEntryChanges" | "ListPastEntries" | "WatchEntries" | "Commit"
         | "WatchRoom" | "SendEphemeral" => Ok(()),
         // Their handlers leave out what the caller may not read.
-        "ListDocuments" | "ListEvents" | "CountEvents" => Ok(()),
+        "ListDocuments" | "ListEvents" | "CountEvents" | "ListJobWaits" => Ok(()),
         _ => Err(Fault::internal("a method without a check of its scope")),
     }
 }

@@ -3,6 +3,7 @@
 //! Invariant: a record that was parsed once can be written and parsed again. Parsing therefore checks no limit that a
 //! later version could change; the leader does that.
 
+mod jobs;
 mod parse;
 
 use bytes::Bytes;
@@ -21,6 +22,7 @@ use crate::{entries, files, items, output};
 
 /// Fails only if a stored item or message is damaged.
 pub fn record(room: RoomUid, archived: Archived) -> Result<v1::ArchiveRecord, Malformed> {
+    let job_flow = if let Archived::Job(_, job) = &archived { jobs::flow(&job.flow) } else { None };
     let (name, kind) = match archived {
         Archived::Room(settings) => (String::new(), Kind::Room(room_settings(*settings))),
         Archived::Entry(key, entry) => (String::new(), Kind::Entry(entries::entry(&key, entry))),
@@ -40,6 +42,7 @@ pub fn record(room: RoomUid, archived: Archived) -> Result<v1::ArchiveRecord, Ma
                 settings: Some(queue_settings(&queue.settings)),
                 create_time: Some(timestamp(queue.create_time)),
                 automatic: queue.automatic,
+                pinned_settings: queue.settings.origins.pinned_names(),
             };
             (name.to_string(), Kind::Queue(queue))
         }
@@ -57,7 +60,9 @@ pub fn record(room: RoomUid, archived: Archived) -> Result<v1::ArchiveRecord, Ma
             (path.to_string(), Kind::Document(document))
         }
         Archived::File(path, stored, data) => (path.to_string(), Kind::File(file(room, &path, *stored, data))),
-        Archived::Job(id, job) => (String::new(), Kind::Job(output::job(&id, job)?)),
+        Archived::Job(id, job) => (String::new(), Kind::Job(output::job(&id, *job)?)),
+        Archived::JobStep(id, name, step, value) => (id.to_string(), Kind::JobStep(output::step(name, *step, value)?)),
+        Archived::JobSignals(id, name, signals) => (id.to_string(), Kind::JobSignals(jobs::signals(name, signals)?)),
         Archived::JobResult(id, step, result) => {
             (id.to_string(), Kind::JobResult(v1::ArchivedJobResult { step, result: Some(output::value(result)?) }))
         }
@@ -73,7 +78,7 @@ pub fn record(room: RoomUid, archived: Archived) -> Result<v1::ArchiveRecord, Ma
             (name.to_string(), Kind::Secret(secret))
         }
     };
-    Ok(v1::ArchiveRecord { name, kind: Some(kind) })
+    Ok(v1::ArchiveRecord { name, kind: Some(kind), job_flow })
 }
 
 fn version(view: &VersionView) -> v1::DocumentVersion {

@@ -88,6 +88,8 @@ pub fn delivery(item: DeliveredItem, clock: Timestamp) -> Result<v1::Delivery, M
         message_id: sent.message_id,
         keeps_result: sent.keep_result.is_some(),
         dead_letter: item.dead.map(dead_letter).transpose()?,
+        uncounted_attempts: item.uncounted,
+        origin_room_uid: item.origin.map(|room| room.to_string()).unwrap_or_default(),
     })
 }
 
@@ -114,6 +116,8 @@ pub fn queue_item_to_wire(view: ItemView) -> Result<v1::QueueItem, Malformed> {
         consumer: consumer.unwrap_or_default(),
         lease_end_time: lease_end.map(time::timestamp),
         dead_letter: view.dead.map(dead_letter).transpose()?,
+        uncounted_attempts: view.uncounted,
+        origin_room_uid: view.origin.map(|room| room.to_string()).unwrap_or_default(),
     })
 }
 
@@ -173,6 +177,8 @@ mod tests {
             priority: 7,
             group: Some(Bytes::from_static(b"g")),
             dead: None,
+            uncounted: 0,
+            origin: None,
             isolation_ms: 0,
         };
         let delivery = delivery(delivered, Timestamp(30_000)).expect("a readable item");

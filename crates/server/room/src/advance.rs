@@ -169,6 +169,8 @@ fn handle(
         | Due::Entries(room)
         | Due::Content(room, _)
         | Due::Job(room, _)
+        | Due::Wait(room, ..)
+        | Due::FollowUp(room, _)
         | Due::Stream(room, _)
         | Due::Pieces(room, ..)
         | Due::Abandoned(room, ..)
@@ -196,6 +198,13 @@ fn handle(
         Due::Content(room, id) => expire_content(state, deadline, room, id, budget),
         Due::Abandoned(room, id, path) => delete_abandoned(state, deadline, room, Attached { path, id }, budget),
         Due::Job(room, id) => job::expire::expire(state, deadline, room, id, budget),
+        Due::Wait(room, id, name) => job::wait::time_out(state, deadline, (room, &id), &name, budget),
+        Due::FollowUp(room, ref id) => {
+            state.unschedule(deadline, &due);
+            job::follow_up::review(state, room, id, budget)?;
+            budget.spend(1);
+            Ok(())
+        }
         Due::Stream(room, path) => stream::delete::expire(state, deadline, room, &path, budget),
         Due::Pieces(room, content, from) => {
             stream::delete::remove_pieces(state, deadline, room, (content, from), budget)

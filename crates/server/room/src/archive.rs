@@ -6,6 +6,7 @@
 mod export;
 pub(crate) mod import;
 mod items;
+mod jobs;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,8 +20,8 @@ pub use export::{Cursor, Exported, PIECE_BYTES};
 
 use crate::read::ItemView;
 use crate::{
-    EncryptedSecret, Entry, File, FileLimits, Job, MessageRetention, QueueSettings, SecretDescription, StateLimits,
-    Stream, VersionView,
+    EncryptedSecret, Entry, File, FileLimits, Job, MessageRetention, QueueSettings, SecretDescription, Signals,
+    StateLimits, Step, Stream, VersionView,
 };
 
 /// One record of a room. The content of documents and of large files travels as ordinary updates and uploads.
@@ -41,9 +42,12 @@ pub enum Archived {
     /// A file with its content, or with the id of the upload that holds the content.
     File(FilePath, Box<File>, Bytes),
     Secret(EntryKey, SecretDescription, EncryptedSecret),
-    Job(JobId, Job),
-    /// A step's name and result. The job's own result has an empty name.
+    Job(JobId, Box<Job>),
+    /// The job's own result, which has an empty name, or that of a step from below feature level 5.
     JobResult(JobId, String, Bytes),
+    /// A step or a wait with its name and value.
+    JobStep(JobId, String, Box<Step>, Bytes),
+    JobSignals(JobId, String, Signals),
     Stream(StreamPath, Stream),
     StreamData(StreamPath, Bytes),
 }

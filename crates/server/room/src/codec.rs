@@ -10,7 +10,7 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use conclave_types::{
-    DocumentNumber, DocumentPath, EntryKey, FilePath, ParticipantName, QueueName, Revision, Sequence, SessionId,
+    DocumentNumber, DocumentPath, EntryKey, FilePath, JobId, ParticipantName, QueueName, Revision, Sequence, SessionId,
     Timestamp,
 };
 
@@ -132,6 +132,11 @@ impl Writer {
     }
 
     /// Writes the name, or an empty string for `None`. A valid name is never empty.
+    pub fn job_id(&mut self, job: &JobId) {
+        self.bytes(job.queue.as_bytes());
+        self.varint(job.item);
+    }
+
     pub fn optional_participant(&mut self, participant: Option<&ParticipantName>) {
         self.bytes(participant.map_or(&[], |name| name.as_bytes()));
     }
@@ -261,6 +266,10 @@ impl Reader {
         let name = self.text()?;
         let parsed = (!name.is_empty()).then(|| name.parse()).transpose();
         parsed.map_err(|_| self.damaged("queue name"))
+    }
+
+    pub fn job_id(&mut self) -> Result<JobId, TableError> {
+        Ok(JobId { queue: self.queue_name()?, item: self.varint()? })
     }
 
     pub fn document_path(&mut self) -> Result<DocumentPath, TableError> {

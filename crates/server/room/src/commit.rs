@@ -126,6 +126,7 @@ fn apply_write(
     match &mut outcome {
         Outcome::Settled { results, .. } => require_current_deliveries(results)?,
         Outcome::FileWritten { file, .. } => *file = None,
+        &mut Outcome::StepStored { revision, .. } => outcome = Outcome::RoomUpdated { revision },
         _ => {}
     }
     Ok(outcome)

@@ -1,19 +1,27 @@
-//! Keeps a record beside a queue item, for its result, progress, steps and streams.
+//! Keeps a record beside a queue item, for its result, progress, steps, waits and streams.
 //!
 //! The record begins when the sender asks for a result, or when a worker first stores something.
 //! Invariant: an item is marked as tracked if, and only if, it has a record without a conclusion. Such an item is in no
-//! pack, so every way out of its queue passes [`conclude`].
+//! pack, so every way out of its queue passes [`conclude()`].
 
 pub(crate) mod cancel;
+pub(crate) mod conclude;
 pub(crate) mod expire;
+pub(crate) mod flow;
+pub(crate) mod follow_up;
 pub(crate) mod import;
+pub(crate) mod park;
+pub(crate) mod signal;
+pub(crate) mod spawn;
+pub(crate) mod step;
 pub(crate) mod update;
+pub(crate) mod wait;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use conclave_types::{JobAttempt, JobId, ParticipantName, RoomUid, StreamPath, Timestamp};
+use conclave_types::{FeatureLevel, JobAttempt, JobId, ParticipantName, RoomUid, StreamPath, Timestamp};
 
 use crate::codec::{Reader, Record, Writer};
 use crate::commit::condition::require_current_deliveries;
@@ -23,7 +31,15 @@ use crate::queue::ack::{Held, check_deliveries, held};
 use crate::queue::{InFlightRecord, Item, Queue};
 use crate::state::{State, load};
 use crate::transaction::ApplyError;
-use crate::{Conclusion, Effect, TableError, stream};
+use crate::{Conclusion, Effect, TableError};
+
+pub(crate) use conclude::{Ending, conclude};
+pub use flow::{Flow, Parent, Parking};
+pub use signal::{Signal, Signals};
+pub use step::{Step, StepSource, StepState};
+
+/// The feature level that numbers steps, adds waits, and lets a redriven or copied job stay the same job.
+pub const FLOW_LEVEL: FeatureLevel = FeatureLevel(5);
 
 /// The size that a record or a result counts as, besides its value.
 const RECORD_BYTES: u64 = 256;
@@ -37,11 +53,12 @@ pub struct Job {
     pub progress: Option<Bytes>,
     /// The attempt whose result is stored, or 0.
     pub result_attempt: u32,
-    /// The open streams that end with the job.
+    /// The open streams that end with the job. While a dead letter keeps the job, the streams that have failed with it.
     pub streams: BTreeSet<StreamPath>,
     pub conclusion: Option<Conclusion>,
     /// Set together with the conclusion.
     pub expire_time: Option<Timestamp>,
+    pub flow: Flow,
 }
 
 impl Job {
@@ -54,12 +71,18 @@ impl Job {
             streams: BTreeSet::new(),
             conclusion: None,
             expire_time: None,
+            flow: Flow::default(),
         }
     }
 
     /// True if the record only waits for its removal.
     pub fn is_expired_at(&self, clock: Timestamp) -> bool {
-        self.expire_time.is_some_and(|time| time <= clock)
+        self.flow.dead_letter.is_none() && self.expire_time.is_some_and(|time| time <= clock)
+    }
+
+    /// True if the stored result is that of the acknowledged attempt.
+    pub fn has_result(&self) -> bool {
+        self.conclusion.is_some() && self.result_attempt > 0
     }
 
     pub(crate) fn find(state: &State<'_>, room: RoomUid, id: &JobId) -> Result<Option<Job>, TableError> {
@@ -86,16 +109,30 @@ impl Job {
         state.emit(Effect::JobChanged { room, job: id.clone() });
     }
 
-    fn size(&self) -> u64 {
-        counted(self.progress.as_deref().unwrap_or_default())
+    pub(crate) fn size(&self) -> u64 {
+        counted(self.progress.as_deref().unwrap_or_default()) + self.awaited_bytes()
     }
 
+    fn awaited_bytes(&self) -> u64 {
+        self.flow.awaited().iter().map(|name| name.len() as u64).sum()
+    }
+
+    fn forget_awaited(&mut self, state: &mut State<'_>, room: RoomUid) -> Result<(), TableError> {
+        let bytes = self.awaited_bytes();
+        self.flow.parking.iter_mut().for_each(|parking| parking.awaited.clear());
+        if bytes > 0 { Output::Jobs.release(state, room, bytes) } else { Ok(()) }
+    }
+
+    /// Sets the end of an ended job's record, and stores it. The timer waits until no dead letter keeps the record.
     fn expire_at(&mut self, state: &mut State<'_>, room: RoomUid, id: &JobId, time: Timestamp) {
         let due = Due::Job(room, id.clone());
         if let Some(earlier) = self.expire_time.replace(time) {
             state.unschedule(earlier, &due);
         }
-        state.schedule(time, &due);
+        if self.flow.dead_letter.is_none() {
+            state.schedule(time, &due);
+            state.follow_ups.extend((self.flow.open_waits > 0).then(|| (room, id.clone())));
+        }
         self.store(state, room, id);
     }
 }
@@ -104,26 +141,6 @@ impl Job {
 pub(crate) fn check_fence(state: &mut State<'_>, room: RoomUid, attempt: &JobAttempt) -> Result<(), ApplyError> {
     let queue = Queue::find(state, room, &attempt.job.queue)?;
     Ok(require_current_deliveries(&check_deliveries(state, &queue, &[attempt.delivery()])?.results)?)
-}
-
-/// Ends a job and its streams, unless it has ended or has no record. Only the result of `acked_attempt` counts.
-///
-/// Takes no revision, because the change of the queue has one.
-pub(crate) fn conclude(
-    state: &mut State<'_>,
-    room: RoomUid,
-    id: &JobId,
-    conclusion: Conclusion,
-    acked_attempt: Option<u32>,
-) -> Result<(), TableError> {
-    let Some(mut job) = Job::find(state, room, id)?.filter(|job| job.conclusion.is_none()) else { return Ok(()) };
-    for path in std::mem::take(&mut job.streams) {
-        stream::close::end_with_job(state, room, &path, &conclusion, acked_attempt)?;
-    }
-    job.result_attempt = acked_attempt.filter(|acked| *acked == job.result_attempt).unwrap_or(0);
-    job.conclusion = Some(conclusion);
-    job.expire_at(state, room, id, state.clock().plus_ms(job.keep_result_ms));
-    Ok(())
 }
 
 /// Marks an item that is leased or in no pack. Returns its sender.
@@ -173,6 +190,9 @@ impl Record for Job {
         self.streams.iter().for_each(|path| writer.bytes(path.as_bytes()));
         Conclusion::write(self.conclusion.as_ref(), writer);
         writer.optional_time(self.expire_time);
+        if self.flow != Flow::default() {
+            self.flow.write(writer);
+        }
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
@@ -185,6 +205,7 @@ impl Record for Job {
             streams: (0..reader.varint()?).map(|_| path(reader)).collect::<Result<_, _>>()?,
             conclusion: Conclusion::read(reader)?,
             expire_time: reader.optional_time()?,
+            flow: if reader.is_at_end() { Flow::default() } else { Flow::read(reader)? },
         })
     }
 }

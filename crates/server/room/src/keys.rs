@@ -59,10 +59,11 @@
 //! 92  upload              content:u64          95  part of a file      content:u64 index:u64
 //!
 //! a0  sizes of jobs and streams
-//! a1  job                 esc(queue) item:u64  a3  stream              path
-//! a2  result of a job     esc(queue) item:u64 step
-//!                                              a4  piece of a stream   content:u64 end offset:u64
-//!                                              a5  deleted stream      path
+//! a1  job                 job                  a3  stream              path
+//! a2  result of a job     job step             a4  piece of a stream   content:u64 end offset:u64
+//! a6  ended step          job step             a5  deleted stream      path
+//! a7  open wait           job step
+//! a8  signals of a job    job name             (job is esc(queue) item:u64)
 //!
 //! kind 0  local header    kind 1  base chunk  index:u32    kind 2  update  revision:u64
 //! kind 3  version archive chunk  upto:u64 index:u32
@@ -183,6 +184,9 @@ pub(crate) enum Tag {
     Stream = 0xa3,
     StreamPiece = 0xa4,
     DeletedStream = 0xa5,
+    JobStep = 0xa6,
+    JobWait = 0xa7,
+    JobSignals = 0xa8,
 }
 
 /// Builds the storage keys of one shard.

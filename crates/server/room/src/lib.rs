@@ -93,7 +93,8 @@ pub use file::refusal::{FileQuota, FileRefusal, PathHolder, UploadMismatch};
 pub use file::upload::Upload;
 pub use file::write::{FileCondition, FileWrite};
 pub use file::{File, FileAttributes, FileContent, Home, object_prefix};
-pub use job::Job;
+pub use job::update::StepChange;
+pub use job::{FLOW_LEVEL, Flow, Job, Parent, Parking, Signal, Signals, Step, StepSource, StepState};
 pub use jump::{ClockOutOfRange, Jump};
 pub use local::DocumentCompactionState;
 pub use next_advance::{earliest_changed_deadline, next_advance};
@@ -104,6 +105,7 @@ pub use outcome::{
     Applied, CancelResult, Change, ChangeKind, DeliveredItem, DeliveryResult, Effect, Endings, Outcome, Refusal,
 };
 pub use output::{Conclusion, OutputRefusal};
+pub use queue::inherit::{Retries, RetryOrigins};
 pub use queue::{
     Backlog, DeadLetter, DeadLetterReason, Failure, FailureKind, Overflow, QueueSettings, QueueState, QueueTotals,
     SettingsPatch,

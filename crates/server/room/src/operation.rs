@@ -75,6 +75,7 @@ operations! {
     ExtendLeases in queue::extend = Some(12),
     RecordStreamEventCommand in queue::record_stream_event = None,
     ConfigureQueue in queue::configure = Some(13),
+    InheritRetries in queue::inherit = None,
     DeleteQueue in queue::delete = Some(19),
     CancelItems in queue::cancel = Some(14),
     MoveItems in queue::move_items = Some(15),
@@ -114,6 +115,10 @@ operations! {
     DeleteStream in stream::delete = Some(40),
     UpdateJob in job::update = Some(41),
     CancelJob in job::cancel = Some(42),
+    BeginJobWait in job::wait = Some(43),
+    SpawnJob in job::spawn = Some(44),
+    ParkJob in job::park = Some(45),
+    SignalJob in job::signal = Some(46),
     Advance in advance = None,
     AdvanceInTurns in advance::in_turns = None,
 }
@@ -140,6 +145,7 @@ impl Operation {
         state.savepoint();
         match self.apply(state) {
             Ok(outcome) => {
+                crate::job::follow_up::run(state)?;
                 state.keep();
                 Ok(outcome)
             }

@@ -178,6 +178,19 @@ pub enum Outcome {
         start: u64,
         end: u64,
     },
+    /// `number` is that of the step, or 0 for a wait that is open.
+    StepStored {
+        number: u32,
+        revision: Revision,
+    },
+    JobSpawned {
+        child: JobId,
+        revision: Revision,
+    },
+    JobParked {
+        is_parked: bool,
+        revision: Revision,
+    },
     Committed(Committed),
     /// The commit had no effect, because one of its conditions or writes was refused.
     CommitRefused {
@@ -205,6 +218,10 @@ pub struct DeliveredItem {
     pub priority: u8,
     pub group: Option<Bytes>,
     pub dead: Option<DeadLetter>,
+    /// Number of earlier deliveries that do not count as attempts.
+    pub uncounted: u32,
+    /// The room from which the item was copied.
+    pub origin: Option<RoomUid>,
     /// Time after this delivery during which the consumer receives no other item. An ack or nack of this item ends the
     /// wait early. The time is 0 unless the item is suspected of crashing a consumer.
     pub isolation_ms: u64,

@@ -17,10 +17,13 @@ pub enum Conclusion {
 }
 
 impl Conclusion {
+    /// Stands in for an error that the reader may not see.
+    pub const HIDDEN_ERROR: &str = "the job has failed";
+
     /// Returns the end that a job's streams get. Their readers may not be allowed to see the job's error.
     pub fn for_streams(&self) -> Conclusion {
         match self {
-            Conclusion::Failed(_) => Conclusion::Failed("the job has failed".into()),
+            Conclusion::Failed(_) => Conclusion::Failed(Conclusion::HIDDEN_ERROR.into()),
             other => other.clone(),
         }
     }
@@ -62,6 +65,15 @@ pub enum OutputRefusal {
     EndDiffers {
         end: u64,
     },
+    JobEnded,
+    SignalRepeated,
+    TooManySignals,
+    TooManyOpenWaits,
+    TooManyWaits,
+    ChildTooDeep,
+    ChildInGroupOfAncestor,
+    StepKindDiffers,
+    WaitNotFound,
 }
 
 impl OutputRefusal {
@@ -76,6 +88,15 @@ impl OutputRefusal {
             OutputRefusal::StreamsFull => 7,
             OutputRefusal::ContentTypeDiffers => 8,
             OutputRefusal::EndDiffers { .. } => 9,
+            OutputRefusal::JobEnded => 10,
+            OutputRefusal::SignalRepeated => 11,
+            OutputRefusal::TooManySignals => 12,
+            OutputRefusal::TooManyOpenWaits => 13,
+            OutputRefusal::TooManyWaits => 14,
+            OutputRefusal::ChildTooDeep => 15,
+            OutputRefusal::ChildInGroupOfAncestor => 16,
+            OutputRefusal::StepKindDiffers => 17,
+            OutputRefusal::WaitNotFound => 18,
         });
         if let OutputRefusal::EndDiffers { end } = self {
             writer.varint(end);
@@ -93,6 +114,15 @@ impl OutputRefusal {
             7 => OutputRefusal::StreamsFull,
             8 => OutputRefusal::ContentTypeDiffers,
             9 => OutputRefusal::EndDiffers { end: reader.varint()? },
+            10 => OutputRefusal::JobEnded,
+            11 => OutputRefusal::SignalRepeated,
+            12 => OutputRefusal::TooManySignals,
+            13 => OutputRefusal::TooManyOpenWaits,
+            14 => OutputRefusal::TooManyWaits,
+            15 => OutputRefusal::ChildTooDeep,
+            16 => OutputRefusal::ChildInGroupOfAncestor,
+            17 => OutputRefusal::StepKindDiffers,
+            18 => OutputRefusal::WaitNotFound,
             _ => return Err(reader.damaged("unknown refusal")),
         })
     }
@@ -120,13 +150,18 @@ pub(crate) enum Output {
 impl Output {
     /// Counts `after` bytes in place of `before`. Refuses to grow beyond the room's limit.
     pub fn resize(self, state: &mut State<'_>, room: RoomUid, before: u64, after: u64) -> Result<(), ApplyError> {
-        if before == after || self.count(state, room, before, after)? <= MAX_ROOM_OUTPUT_BYTES {
+        if before == after || self.count(state, room, before, after)? <= MAX_ROOM_OUTPUT_BYTES || after < before {
             return Ok(());
         }
         Err(match self {
             Output::Jobs => OutputRefusal::JobsFull.into(),
             Output::Streams => OutputRefusal::StreamsFull.into(),
         })
+    }
+
+    /// Counts bytes that no limit refuses.
+    pub fn add(self, state: &mut State<'_>, room: RoomUid, bytes: u64) -> Result<(), TableError> {
+        self.count(state, room, 0, bytes).map(drop)
     }
 
     pub fn release(self, state: &mut State<'_>, room: RoomUid, bytes: u64) -> Result<(), TableError> {

@@ -40,6 +40,7 @@ pub(crate) mod expire;
 pub(crate) mod extend;
 pub(crate) mod header;
 pub(crate) mod import;
+pub(crate) mod inherit;
 pub(crate) mod item;
 pub(crate) mod item_ranges;
 pub(crate) mod lease;

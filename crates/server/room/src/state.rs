@@ -13,7 +13,7 @@ mod warm;
 
 use std::collections::BTreeMap;
 
-use conclave_types::{FeatureLevel, ParticipantName, Revision, RoomUid, SessionId, ShardId, Timestamp};
+use conclave_types::{FeatureLevel, JobId, ParticipantName, Revision, RoomUid, SessionId, ShardId, Timestamp};
 
 use crate::codec::Record;
 use crate::keys::{Due, Keys, QueueNumber};
@@ -48,6 +48,8 @@ pub(crate) struct State<'a> {
     effects: Effects,
     /// Ids of the current log entry's requests whose stored outcomes have no timer yet.
     pub unscheduled_requests: Vec<u8>,
+    /// Jobs that the current command has yet to [review](crate::job::follow_up).
+    pub follow_ups: Vec<(RoomUid, JobId)>,
     /// Participant and session on whose behalf the current command runs.
     actor: Actor,
     /// True if a client on this node waits for the outcomes of the current log entry. If no client waits, applying the
@@ -77,6 +79,7 @@ impl<'a> State<'a> {
             open_outcomes: BTreeMap::new(),
             effects: Effects::default(),
             unscheduled_requests: Vec::new(),
+            follow_ups: Vec::new(),
             actor: Actor::default(),
             is_awaited: true,
             level: FeatureLevel::FIRST,
@@ -132,6 +135,7 @@ impl<'a> State<'a> {
         self.shard = self.shard_saved;
         self.endings = self.endings_saved;
         self.records.rollback();
+        self.follow_ups.clear();
         self.effects.discard_command_effects();
     }
 

@@ -50,6 +50,9 @@ const FILE_DELETED: u8 = 31;
 const UPLOAD_CREATED: u8 = 32;
 const PART_STORED: u8 = 33;
 const APPENDED: u8 = 34;
+const STEP_STORED: u8 = 43;
+const JOB_SPAWNED: u8 = 44;
+const JOB_PARKED: u8 = 45;
 const ENTRIES_DELETED: u8 = 90;
 
 /// Encodes an outcome for storage. Fails for the outcomes of leasing items, resuming a session and running timers.
@@ -162,6 +165,18 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
             write_kind_and_revision(writer, APPENDED, *revision);
             writer.varint(*start);
             writer.varint(*end);
+        }
+        Outcome::StepStored { number, revision } => {
+            write_kind_and_revision(writer, STEP_STORED, *revision);
+            writer.varint((*number).into());
+        }
+        Outcome::JobSpawned { child, revision } => {
+            write_kind_and_revision(writer, JOB_SPAWNED, *revision);
+            writer.job_id(child);
+        }
+        Outcome::JobParked { is_parked, revision } => {
+            write_kind_and_revision(writer, JOB_PARKED, *revision);
+            writer.u8((*is_parked).into());
         }
         Outcome::Committed(committed) => {
             writer.u8(COMMITTED);
@@ -291,6 +306,9 @@ fn read_non_commit_outcome(kind: u8, reader: &mut Reader) -> Result<Outcome, Tab
             duplicate: reader.flag()?,
         },
         APPENDED => Outcome::Appended { revision: reader.revision()?, start: reader.varint()?, end: reader.varint()? },
+        STEP_STORED => Outcome::StepStored { revision: reader.revision()?, number: reader.u32()? },
+        JOB_SPAWNED => Outcome::JobSpawned { revision: reader.revision()?, child: reader.job_id()? },
+        JOB_PARKED => Outcome::JobParked { revision: reader.revision()?, is_parked: reader.flag()? },
         REFUSED => Outcome::Refused(read_refusal(reader)?),
         _ => return Err(reader.damaged("unknown kind")),
     })

@@ -1,7 +1,7 @@
 //! Stores streams: a header under the path, and a piece for each append under its end offset.
 //!
 //! Pieces are not part of the room's history, but each has a revision, after which a reader can resume.
-//! Invariant: an open stream has a writer if, and only if, that job's record lists it.
+//! Invariant: an open stream has a writer if, and only if, that job has not ended and its record lists the stream.
 
 pub(crate) mod append;
 pub(crate) mod close;
@@ -9,6 +9,7 @@ pub(crate) mod delete;
 pub(crate) mod deleted;
 pub(crate) mod import;
 pub(crate) mod shift;
+pub(crate) mod with_job;
 
 use bytes::Bytes;
 use conclave_types::job::MAX_JOB_STREAMS;
@@ -80,12 +81,16 @@ impl Stream {
     }
 
     fn store(mut self, state: &mut State<'_>, room: RoomUid, path: &StreamPath) {
-        if let Some(time) = self.expire_time().filter(|time| self.timer.is_none_or(|timer| *time < timer)) {
+        if let Some(time) = self.expire_time(state).filter(|time| self.timer.is_none_or(|timer| *time < timer)) {
             self.cancel_timer(state, room, path);
             state.schedule(*self.timer.insert(time), &Due::Stream(room, path.clone()));
         }
         state.overlay.put(state.keys.stream(room, path), self.encode());
         state.emit(Effect::StreamChanged { room, path: path.clone() });
+    }
+
+    fn conclude(self, state: &mut State<'_>, room: RoomUid, path: &StreamPath, conclusion: Conclusion) {
+        Stream { conclusion: Some(conclusion), update_time: state.clock(), ..self }.store(state, room, path);
     }
 
     fn cancel_timer(&mut self, state: &mut State<'_>, room: RoomUid, path: &StreamPath) {
@@ -119,8 +124,10 @@ impl Stream {
         Ok(())
     }
 
-    fn expire_time(&self) -> Option<Timestamp> {
-        self.ttl_ms.map(|ms| self.update_time.plus_ms(ms))
+    /// The time to live of a job's stream starts when the stream ends.
+    fn expire_time(&self, state: &State<'_>) -> Option<Timestamp> {
+        let is_held = self.writer.is_some() && self.conclusion.is_none() && state.level >= job::FLOW_LEVEL;
+        self.ttl_ms.filter(|_| !is_held).map(|ms| self.update_time.plus_ms(ms))
     }
 
     fn size(&self) -> u64 {
@@ -139,8 +146,7 @@ impl Record for Stream {
         Conclusion::write(self.conclusion.as_ref(), writer);
         writer.u8(self.writer.is_some().into());
         if let Some(JobAttempt { job, number }) = &self.writer {
-            writer.bytes(job.queue.as_bytes());
-            writer.varint(job.item);
+            writer.job_id(job);
             writer.varint((*number).into());
         }
         writer.varint(self.ttl_ms.unwrap_or(0));
@@ -154,10 +160,8 @@ impl Record for Stream {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        let attempt = |reader: &mut Reader| {
-            let job = conclave_types::JobId { queue: reader.queue_name()?, item: reader.varint()? };
-            Ok::<_, TableError>(JobAttempt { job, number: reader.u32()? })
-        };
+        let attempt =
+            |reader: &mut Reader| Ok::<_, TableError>(JobAttempt { job: reader.job_id()?, number: reader.u32()? });
         Ok(Stream {
             content_type: reader.text()?,
             content: reader.revision()?,

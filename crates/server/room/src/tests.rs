@@ -27,6 +27,7 @@ mod timer_turns;
 mod unique_numbers;
 mod unique_offsets;
 mod versions;
+mod waits;
 
 mod document_model;
 mod entry_model;

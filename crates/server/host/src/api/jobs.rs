@@ -1,13 +1,17 @@
 //! Handlers of `JobService`.
 
+mod steps;
+mod waits;
+
+use conclave_proto::methods::Call;
 use conclave_proto::v1;
 use conclave_room::operation::{CancelJob, UpdateJob};
-use conclave_room::{CancelResult, Outcome};
+use conclave_room::{CancelResult, Outcome, StepChange};
 use conclave_types::job::{MAX_PROGRESS_BYTES, MAX_RESULT_BYTES, MAX_STEP_NAME_BYTES};
 use conclave_types::{JobAttempt, JobId, QueueName};
 
 use super::context::Context;
-use super::handler::{Admission, Handler, Opening, StreamHandler, read, write};
+use super::handler::{Admission, Handler, Opening, StreamHandler, check_level, read, write};
 use crate::events::feed::Subject;
 use crate::faults::Fault;
 use crate::fields;
@@ -89,8 +93,9 @@ impl Handler for v1::UpdateJobRequest {
 
     async fn admit(self, ctx: &Context, job: JobId) -> Admission<Self> {
         check_size("step", MAX_STEP_NAME_BYTES, self.step.len())?;
-        if self.result.is_none() && (self.progress.is_none() || !self.step.is_empty()) {
-            return Err(Fault::field_invalid("result", "must be set, unless the request has only progress"));
+        let change = step_change(&self)?;
+        if change != StepChange::default() {
+            check_level(ctx, &v1::ListJobStepsRequest::METHOD)?;
         }
         let operation = UpdateJob {
             room: ctx.room,
@@ -98,26 +103,30 @@ impl Handler for v1::UpdateJobRequest {
             progress: encode("progress", MAX_PROGRESS_BYTES, self.progress.as_ref())?,
             result: encode("result", MAX_RESULT_BYTES, self.result.as_ref())?,
             step: self.step,
+            change,
         };
         write(operation, |_, outcome| match outcome {
-            Outcome::RoomUpdated { revision } => Ok(v1::UpdateJobResponse { revision: revision.0 }),
+            Outcome::RoomUpdated { revision } => Ok(v1::UpdateJobResponse { revision: revision.0, step_number: 0 }),
+            Outcome::StepStored { number, revision } => {
+                Ok(v1::UpdateJobResponse { revision: revision.0, step_number: number })
+            }
             other => Err(Self::fault(other)),
         })
     }
 }
 
-impl Handler for v1::GetJobStepRequest {
-    type Target = JobId;
-
-    async fn admit(self, ctx: &Context, id: JobId) -> Admission<Self> {
-        if !(1..=MAX_STEP_NAME_BYTES).contains(&self.step.len()) {
-            return Err(Fault::field_invalid("step", "must be 1 to 128 bytes"));
+fn step_change(request: &v1::UpdateJobRequest) -> Result<StepChange, Fault> {
+    let v1::UpdateJobRequest { progress, result, step, failed, nested, forget, .. } = request;
+    if step.is_empty() && (*failed || *nested || *forget) {
+        return Err(Fault::field_invalid("step", "must be set together with failed, nested or forget"));
+    }
+    match (forget, result) {
+        (true, None) => Ok(StepChange::ForgetFailure),
+        (true, Some(_)) => Err(Fault::field_invalid("result", "must not be set together with forget")),
+        (false, None) if progress.is_none() || !step.is_empty() => {
+            Err(Fault::field_invalid("result", "must be set, unless the request has only progress"))
         }
-        read(ctx, |ctx| async move {
-            let (tables, revision) = &ctx.linearizable_snapshot().await?;
-            let result = Jobs { tables, shard: ctx.shard.id(), room: ctx.room }.result(&id, &self.step)?;
-            Ok(v1::GetJobStepResponse { result, revision: revision.0 })
-        })
+        (false, _) => Ok(StepChange::Store { has_failed: *failed, is_nested: *nested }),
     }
 }
 

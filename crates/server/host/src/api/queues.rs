@@ -166,6 +166,9 @@ impl Handler for v1::NackDeliveriesRequest {
     type Target = QueueName;
 
     async fn admit(mut self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        if self.spare {
+            check_level(ctx, &v1::ParkJobRequest::METHOD)?;
+        }
         if let Some(wanted_ms) = admission::default_delay_ms(&self)? {
             self.delay = reads::delay_in_place_of_backoff(&ctx.shard, ctx.room, &queue, wanted_ms)?;
         }

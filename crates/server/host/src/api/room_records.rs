@@ -8,13 +8,17 @@ use conclave_proto::items::MAX_CONTENT_TYPE_BYTES;
 use conclave_proto::messages::encode_required_message;
 use conclave_proto::methods::Call;
 use conclave_proto::v1::archive_record::Kind;
+use conclave_proto::v1::archived_signals::Kept;
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_room::archive::Archived;
 use conclave_room::operation::ImportRecords;
-use conclave_room::{Configure, Operation, Outcome, Refusal};
+use conclave_room::{Configure, FLOW_LEVEL, Operation, Outcome, Refusal, StepState};
 use conclave_room_wire::refusal::refused;
 use conclave_room_wire::{archive, output};
-use conclave_types::job::{MAX_APPEND_BYTES, MAX_PROGRESS_BYTES, MAX_RESULT_BYTES, MAX_STEP_NAME_BYTES};
+use conclave_types::job::{
+    MAX_APPEND_BYTES, MAX_CHILD_DEPTH, MAX_KEPT_SIGNALS, MAX_OPEN_WAITS, MAX_PROGRESS_BYTES, MAX_RESULT_BYTES,
+    MAX_STEP_NAME_BYTES,
+};
 use conclave_types::limits::{
     MAX_COMMIT_RECORDS, MAX_GROUP_BYTES, MAX_MESSAGE_ID_BYTES, MAX_PAGE_SIZE, MAX_REASON_BYTES, MAX_SECRET_BYTES,
 };
@@ -128,6 +132,9 @@ fn admit_record(ctx: &Context, mut record: v1::ArchiveRecord) -> Result<Archived
     if matches!(record.kind, Some(Kind::Job(_) | Kind::JobResult(_) | Kind::Stream(_) | Kind::StreamData(_))) {
         handler::check_level(ctx, &v1::GetJobRequest::METHOD)?;
     }
+    if record.job_flow.is_some() || matches!(record.kind, Some(Kind::JobStep(_) | Kind::JobSignals(_))) {
+        handler::check_level(ctx, &v1::ListJobStepsRequest::METHOD)?;
+    }
     let name = record.name.clone();
     let invalid =
         |why: &str| Fault::new(ErrorReason::ArchiveInvalid, format!("the archive has a bad record {name:.128}: {why}"));
@@ -141,10 +148,20 @@ fn admit_record(ctx: &Context, mut record: v1::ArchiveRecord) -> Result<Archived
         }
         Archived::Entry(_, entry) => entry.expire_time = entry.expire_time.map(|time| offset.to_shard(time)),
         Archived::Job(_, job) => job.expire_time = job.expire_time.map(|time| offset.to_shard(time)),
+        Archived::JobStep(_, _, step, _) => {
+            if let StepState::Open { deadline: Some(deadline) } = &mut step.state {
+                *deadline = offset.to_shard(*deadline);
+            }
+        }
         Archived::Stream(_, stream) => stream.update_time = offset.to_shard(stream.update_time),
         Archived::Item(_, item) => {
             item.due = item.due.map(|time| offset.to_shard(time));
             item.expires = item.expires.map(|time| offset.to_shard(time));
+            // An older replica could not decode these fields.
+            if ctx.shard.feature_level() < FLOW_LEVEL {
+                item.uncounted = 0;
+                item.origin = None;
+            }
         }
         _ => {}
     }
@@ -197,7 +214,15 @@ fn check_limits(ctx: &Context, record: &mut v1::ArchiveRecord) -> Result<(), Fau
             files::requests::declared_sha256(&file.sha256)?;
             files::requests::attributes(file.content_type, file.metadata).map(drop)
         }
+        Some(Kind::JobStep(step)) => check_step(step),
+        Some(Kind::JobSignals(signals)) => {
+            jobs::check_name("signal", &signals.signal)?;
+            check_size("kept", MAX_KEPT_SIGNALS as usize, signals.kept.len())?;
+            let check = |kept: &Kept| jobs::encode("value", MAX_RESULT_BYTES, kept.value.as_ref()).map(drop);
+            signals.kept.iter().try_for_each(check)
+        }
         Some(Kind::Job(job)) => {
+            record.job_flow.iter().try_for_each(check_flow)?;
             job.keep_result.map(|time| output::keep_ms("keep_result", time)).transpose()?;
             jobs::encode("progress", MAX_PROGRESS_BYTES, job.progress.as_ref())?;
             check_size("error", MAX_REASON_BYTES, job.error.len())
@@ -216,6 +241,20 @@ fn check_limits(ctx: &Context, record: &mut v1::ArchiveRecord) -> Result<(), Fau
         Some(Kind::Secret(secret)) => check_size("value", MAX_SECRET_BYTES, secret.value.len()),
         Some(Kind::Document(_) | Kind::Update(_) | Kind::Content(_)) | None => Ok(()),
     }
+}
+
+fn check_flow(flow: &v1::ArchivedJobFlow) -> Result<(), Fault> {
+    check_size("awaited", MAX_OPEN_WAITS as usize, flow.awaited.len())?;
+    flow.awaited.iter().try_for_each(|name| jobs::check_name("awaited", name))?;
+    check_size("parent_step", MAX_STEP_NAME_BYTES, flow.parent_step.len())?;
+    check_size("depth", MAX_CHILD_DEPTH as usize, flow.depth as usize)
+}
+
+fn check_step(step: &v1::JobStep) -> Result<(), Fault> {
+    jobs::check_name("name", &step.name)?;
+    check_size("signal", MAX_STEP_NAME_BYTES, step.signal.len())?;
+    let is_error = step.kind() == v1::job_step::Kind::Child && step.state() == v1::job_step::State::Failed;
+    jobs::encode("value", if is_error { MAX_REASON_BYTES } else { MAX_RESULT_BYTES }, step.value.as_ref()).map(drop)
 }
 
 fn check_dead_letter(dead: &v1::DeadLetter) -> Result<(), Fault> {

@@ -84,12 +84,13 @@ impl Pages {
                     tracing::error!(%reason, "a stored document cannot be exported");
                     Fault::internal("document")
                 })?;
-                let record = |update| ArchiveRecord { name: path.to_string(), kind: Some(Kind::Update(update)) };
+                let record =
+                    |update| ArchiveRecord { name: path.to_string(), kind: Some(Kind::Update(update)), job_flow: None };
                 self.pending.extend(updates.into_iter().map(record));
             }
             Exported::Piece { path, content, offset, parts } => {
                 let kind = Some(Kind::Content(piece(&content, offset, &parts)));
-                self.pending.push_back(ArchiveRecord { name: path.to_string(), kind });
+                self.pending.push_back(ArchiveRecord { name: path.to_string(), kind, job_flow: None });
             }
         }
         Ok(())

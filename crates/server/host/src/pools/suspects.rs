@@ -57,6 +57,7 @@ impl Suspects {
                     delay_ms,
                     reject: false,
                     release: true,
+                    spare: false,
                     reason: String::new(),
                 };
                 let command = Command { origin: Origin::Host, operation: nack.into() };

@@ -113,6 +113,12 @@ pub fn nack_deliveries(
     if request.reject && request.release {
         return Err(Fault::field_invalid("release", "must not be set with reject: an untried item cannot be rejected"));
     }
+    if request.spare && (request.reject || request.release) {
+        return Err(Fault::field_invalid(
+            "spare",
+            "must not be set with reject or release, which use no further attempt",
+        ));
+    }
     if request.reason.len() > MAX_REASON_BYTES {
         return Err(Fault::too_large("reason", MAX_REASON_BYTES, request.reason.len()));
     }
@@ -123,6 +129,7 @@ pub fn nack_deliveries(
         delay_ms: delay_ms.transpose()?,
         reject: request.reject,
         release: request.release,
+        spare: request.spare,
         reason: request.reason,
     }))
 }

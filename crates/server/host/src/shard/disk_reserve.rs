@@ -48,6 +48,7 @@ fn disk_full(VoterDisk { host, space }: VoterDisk) -> Fault {
 fn continues_job(operation: &Operation) -> bool {
     match operation {
         Operation::UpdateJob(_) | Operation::AckDeliveries(_) => true,
+        Operation::BeginJobWait(_) | Operation::SpawnJob(_) => true,
         Operation::AppendToStream(append) => append.writer.is_some(),
         Operation::Commit(commit) => commit.writes.iter().any(continues_job),
         _ => false,
@@ -74,6 +75,9 @@ fn adds_data(operation: &Operation) -> bool {
         | Operation::MoveFile(_)
         | Operation::AppendToStream(_)
         | Operation::UpdateJob(_)
+        | Operation::BeginJobWait(_)
+        | Operation::SpawnJob(_)
+        | Operation::SignalJob(_)
         | Operation::PutSecret(_)
         | Operation::ImportRecords(_)
         | Operation::CreateRoomKey(_)
@@ -92,6 +96,7 @@ fn adds_data(operation: &Operation) -> bool {
         | Operation::NackDeliveries(_)
         | Operation::ExtendLeases(_)
         | Operation::RecordStreamEventCommand(_)
+        | Operation::InheritRetries(_)
         | Operation::DeleteQueue(_)
         | Operation::CancelItems(_)
         | Operation::PurgeItems(_)
@@ -108,6 +113,7 @@ fn adds_data(operation: &Operation) -> bool {
         | Operation::CloseStream(_)
         | Operation::DeleteStream(_)
         | Operation::CancelJob(_)
+        | Operation::ParkJob(_)
         | Operation::DeleteSecret(_)
         | Operation::RevokeRoomKey(_)
         | Operation::UpdateOutbox(_)

@@ -11,17 +11,19 @@ use conclave_room::archive::{Archived, ArchivedMessage, ArchivedMessageId, Archi
 use conclave_room::read::{ItemStatus, ItemView};
 use conclave_room::{
     Conclusion, DeadLetter, DeadLetterReason, EncryptedSecret, Entry, Failure, FailureKind, File, FileAttributes,
-    FileContent, FileLimits, Home, Job, MessageRetention, Overflow, QueueSettings, QueueState, SecretDescription,
+    FileContent, FileLimits, Home, MessageRetention, Overflow, QueueSettings, QueueState, SecretDescription,
     StateLimits, Stream, VersionView,
 };
 use conclave_types::file::FILE_PART_BYTES;
 use conclave_types::{JobAttempt, Revision, Timestamp};
 use prost::Message;
 
+use super::jobs;
+
 /// Start of the year 10000, which the API's JSON cannot express.
 const END_OF_TIME: Timestamp = Timestamp(253_402_300_800_000);
 
-type Parsed<T> = Result<T, Malformed>;
+pub(super) type Parsed<T> = Result<T, Malformed>;
 
 pub fn parse(record: v1::ArchiveRecord) -> Parsed<Archived> {
     let owner = &record.name;
@@ -35,7 +37,7 @@ pub fn parse(record: v1::ArchiveRecord) -> Parsed<Archived> {
             message: message.content.unwrap_or_default().encode_to_vec().into(),
         }),
         Some(Kind::Queue(queue)) => {
-            let settings = queue_settings(&queue.settings.unwrap_or_default())?;
+            let settings = queue_settings(&queue.settings.unwrap_or_default(), &queue.pinned_settings)?;
             Archived::Queue(
                 name(owner)?,
                 ArchivedQueue { settings, create_time: time(queue.create_time)?, automatic: queue.automatic },
@@ -62,7 +64,11 @@ pub fn parse(record: v1::ArchiveRecord) -> Parsed<Archived> {
             };
             Archived::Secret(name(owner)?, description, EncryptedSecret(secret.value))
         }
-        Some(Kind::Job(stored)) => Archived::Job(name(&stored.id)?, job(stored)?),
+        Some(Kind::Job(stored)) => {
+            Archived::Job(name(&stored.id)?, Box::new(jobs::parse_job(stored, record.job_flow)?))
+        }
+        Some(Kind::JobStep(stored)) => jobs::parse_step(name(owner)?, stored)?,
+        Some(Kind::JobSignals(stored)) => jobs::parse_signals(name(owner)?, stored)?,
         Some(Kind::JobResult(v1::ArchivedJobResult { step, result })) => {
             Archived::JobResult(name(owner)?, step, result.unwrap_or_default().encode_to_vec().into())
         }
@@ -120,7 +126,7 @@ fn entry(entry: v1::Entry) -> Parsed<Entry> {
     })
 }
 
-fn queue_settings(settings: &v1::QueueSettings) -> Parsed<QueueSettings> {
+fn queue_settings(settings: &v1::QueueSettings, pinned: &[String]) -> Parsed<QueueSettings> {
     let default = QueueSettings::default();
     Ok(QueueSettings {
         state: match settings.state() {
@@ -132,6 +138,7 @@ fn queue_settings(settings: &v1::QueueSettings) -> Parsed<QueueSettings> {
         max_attempts: settings.max_attempts.unwrap_or(default.max_attempts),
         backoff_ms: ms(settings.backoff).unwrap_or(default.backoff_ms),
         max_backoff_ms: ms(settings.max_backoff).unwrap_or(default.max_backoff_ms),
+        origins: conclave_room::RetryOrigins::pinning(pinned),
         deduplication_window_ms: ms(settings.deduplication_window).unwrap_or(default.deduplication_window_ms),
         max_items: settings.max_items.unwrap_or(default.max_items),
         max_bytes: settings.max_bytes(),
@@ -160,24 +167,11 @@ fn item(item: v1::QueueItem) -> Parsed<ItemView> {
         group: group(content.group).filter(|_| item.dead_letter.is_none()),
         expires: optional_time(item.expire_time)?,
         attempts: item.attempts,
+        uncounted: item.uncounted_attempts,
+        origin: optional_name(&item.origin_room_uid)?,
         due: optional_time(item.ready_time)?,
         held: None,
         dead: item.dead_letter.map(dead_letter).transpose()?,
-    })
-}
-
-fn job(job: v1::Job) -> Parsed<Job> {
-    Ok(Job {
-        conclusion: match job.state() {
-            v1::JobState::Waiting | v1::JobState::Running => None,
-            v1::JobState::Complete => Some(Conclusion::Complete),
-            v1::JobState::Failed => Some(Conclusion::Failed(job.error)),
-            v1::JobState::Cancelled => Some(Conclusion::Cancelled),
-            v1::JobState::Unspecified => return Err(Malformed("its state is unknown")),
-        },
-        progress: job.progress.map(|progress| progress.encode_to_vec().into()),
-        expire_time: optional_time(job.expire_time)?,
-        ..Job::new(name(&job.sender)?, ms(job.keep_result).unwrap_or(0))
     })
 }
 
@@ -262,11 +256,11 @@ fn file(file: v1::File, upload: &str) -> Parsed<File> {
     })
 }
 
-fn name<T: FromStr>(text: &str) -> Parsed<T> {
+pub(super) fn name<T: FromStr>(text: &str) -> Parsed<T> {
     text.parse().map_err(|_| Malformed("one of its names is not allowed"))
 }
 
-fn optional_name<T: FromStr>(text: &str) -> Parsed<Option<T>> {
+pub(super) fn optional_name<T: FromStr>(text: &str) -> Parsed<Option<T>> {
     (!text.is_empty()).then(|| name(text)).transpose()
 }
 
@@ -275,11 +269,11 @@ fn time(time: Option<prost_types::Timestamp>) -> Parsed<Timestamp> {
     time.ok_or(Malformed("one of its times is missing, or not within the years 1970 to 9999"))
 }
 
-fn optional_time(given: Option<prost_types::Timestamp>) -> Parsed<Option<Timestamp>> {
+pub(super) fn optional_time(given: Option<prost_types::Timestamp>) -> Parsed<Option<Timestamp>> {
     given.map(|_| time(given)).transpose()
 }
 
-fn ms(duration: Option<prost_types::Duration>) -> Option<u64> {
+pub(super) fn ms(duration: Option<prost_types::Duration>) -> Option<u64> {
     ms_of_duration(&duration?)
 }
 

@@ -9,20 +9,23 @@ mod entries;
 mod files;
 mod outbox;
 mod output;
+mod pools;
 mod room_keys;
 mod room_lives;
 mod secrets;
 mod timers;
+mod waits;
 
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::wire::{Fields, Malformed};
+use conclave_room::operation::InheritRetries;
 use conclave_room::operation::{
-    AddToEntry, AdvanceInTurns, AppendToStream, CancelItems, CancelJob, CloseStream, CreateDocument, CreateRoomKey,
-    CreateUpload, CreateVersion, DeleteDocument, DeleteEntries, DeleteEntry, DeleteFile, DeleteQueue, DeleteSecret,
-    DeleteStream, DeleteUpload, DeleteVersion, FinishUpload, ForgetRoomLives, ImportRecords, KeepFileVersion, MoveFile,
-    MoveItems, PurgeItems, PutEntry, PutFile, PutSecret, RecordStreamEventCommand, RedeemInvite, RedriveItems,
-    RenameDocument, ResumeRoomLife, RevokeRoomKey, UpdateFileLimits, UpdateJob, UpdateOutbox, UpdateStateLimits,
-    UploadPart,
+    AddToEntry, AdvanceInTurns, AppendToStream, BeginJobWait, CancelItems, CancelJob, CloseStream, CreateDocument,
+    CreateRoomKey, CreateUpload, CreateVersion, DeleteDocument, DeleteEntries, DeleteEntry, DeleteFile, DeleteQueue,
+    DeleteSecret, DeleteStream, DeleteUpload, DeleteVersion, FinishUpload, ForgetRoomLives, ImportRecords,
+    KeepFileVersion, MoveFile, MoveItems, ParkJob, PurgeItems, PutEntry, PutFile, PutSecret, RecordStreamEventCommand,
+    RedeemInvite, RedriveItems, RenameDocument, ResumeRoomLife, RevokeRoomKey, SignalJob, SpawnJob, UpdateFileLimits,
+    UpdateJob, UpdateOutbox, UpdateStateLimits, UploadPart,
 };
 use conclave_room::{ConsumerStreamEvent, Operation};
 use conclave_types::Revision;
@@ -101,11 +104,16 @@ rare_operations! {
     57 => DeleteStream,
     58 => UpdateJob,
     59 => CancelJob,
+    130 => BeginJobWait,
+    131 => SpawnJob,
+    132 => ParkJob,
+    133 => SignalJob,
     60 => AdvanceInTurns,
     90 => UpdateOutbox,
     120 => ImportRecords,
     121 => ResumeRoomLife,
     122 => ForgetRoomLives,
+    140 => InheritRetries,
 }
 
 /// Decodes a message, and refuses it if it has an unknown field at any depth.

@@ -281,6 +281,7 @@ fn delete_queue_command_and_nack_command_with_release_have_stable_encodings() {
             delay_ms: None,
             reject: false,
             release: true,
+            spare: false,
             reason: String::new(),
         }),
     ];

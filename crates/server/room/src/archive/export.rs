@@ -22,7 +22,7 @@ use crate::{
 pub const PIECE_BYTES: u64 = 2 << 20;
 
 /// The tags whose keys an export visits, in order.
-const VISITED: [Tag; 11] = [
+const VISITED: [Tag; 13] = [
     Tag::Header,
     // Files come early, because the objects of a replaced file are removed while the snapshot still names them.
     Tag::File,
@@ -34,6 +34,8 @@ const VISITED: [Tag; 11] = [
     Tag::SecretDescription,
     Tag::Job,
     Tag::JobResult,
+    Tag::JobSignals,
+    Tag::JobWait,
     Tag::Stream,
 ];
 
@@ -106,17 +108,7 @@ impl Cursor {
                 let secret = read::secret(reads, self.keys.shard_id(), self.room, &name)?;
                 secret.map(|(description, value)| Archived::Secret(name, description, value))
             }
-            Tag::Job => {
-                let (id, _) = self.keys.parse_job(key)?;
-                let job = read::job(reads, self.keys.shard_id(), self.room, &id)?;
-                // An import derives both fields from the records that follow.
-                job.map(|job| Archived::Job(id, crate::Job { streams: Default::default(), result_attempt: 0, ..job }))
-            }
-            Tag::JobResult => {
-                let (id, step) = self.keys.parse_job(key)?;
-                let result = read::job_result(reads, self.keys.shard_id(), self.room, &id, &step)?;
-                result.map(|result| Archived::JobResult(id, step, result))
-            }
+            Tag::Job | Tag::JobResult | Tag::JobSignals | Tag::JobWait => self.part_of_job(reads, tag, key, value)?,
             Tag::Stream => return self.stream(reads, key),
             Tag::MessageIdRecord => self.message_id(reads, key, value)?,
             Tag::QueueHeader => return self.queue(reads, key, value),
@@ -126,6 +118,7 @@ impl Cursor {
             Tag::Labels | Tag::SkippedRevisions | Tag::MessageLogSummary | Tag::StateHeader | Tag::FilesHeader => None,
             Tag::Item | Tag::Pack | Tag::Bodies | Tag::Ready | Tag::InFlightRecord | Tag::Delayed => None,
             Tag::DocumentVersion | Tag::SecretValue | Tag::FilePart | Tag::RoomKeyCounts | Tag::StreamPiece => None,
+            Tag::JobStep => None,
             // Indexes and counters, which an import computes.
             Tag::QueueDirectory | Tag::DelayedUntil | Tag::ForgetMessage | Tag::Expiry | Tag::Grouped => None,
             Tag::OutputSizes | Tag::DeletedStream => None,

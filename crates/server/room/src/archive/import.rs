@@ -57,7 +57,9 @@ impl Apply for ImportRecords {
             }
             Archived::Secret(name, _, value) => name.as_bytes().len() + value.0.len(),
             Archived::Version(path, _) | Archived::Document { path, .. } => path.as_bytes().len(),
-            Archived::Job(_, job) => RECORD_BYTES + job.progress.as_ref().map_or(0, |progress| progress.len()),
+            Archived::Job(_, job) => RECORD_BYTES + job.size() as usize,
+            Archived::JobStep(_, name, _, value) => 2 * RECORD_BYTES + name.len() + value.len(),
+            Archived::JobSignals(_, name, signals) => name.len() + signals.size() as usize,
             Archived::JobResult(_, step, result) => step.len() + result.len(),
             Archived::Stream(path, _) => RECORD_BYTES + path.as_bytes().len(),
             Archived::StreamData(path, data) => path.as_bytes().len() + data.len(),
@@ -78,7 +80,9 @@ impl Apply for ImportRecords {
             require(revision_of(&record).is_none_or(|revision| archived.contains(&revision)))?;
             match record {
                 Archived::Room(settings) => archived.end = begin(state, room, *settings)?,
-                Archived::Job(id, record) => job::import::job(state, room, &id, record)?,
+                Archived::Job(id, record) => job::import::job(state, room, &id, *record)?,
+                Archived::JobStep(id, name, step, value) => job::import::step(state, (room, &id), name, *step, value)?,
+                Archived::JobSignals(id, name, signals) => job::import::signals(state, (room, &id), &name, &signals)?,
                 Archived::JobResult(id, step, result) => job::import::result(state, room, &id, &step, result)?,
                 Archived::Stream(path, record) => stream::import::stream(state, room, &path, record)?,
                 Archived::StreamData(path, data) => stream::import::data(state, room, &path, data)?,
@@ -135,6 +139,8 @@ fn revision_of(record: &Archived) -> Option<Revision> {
         | Archived::MessageId(..)
         | Archived::Job(..)
         | Archived::JobResult(..)
+        | Archived::JobStep(..)
+        | Archived::JobSignals(..)
         | Archived::Stream(..)
         | Archived::StreamData(..)
         | Archived::Version(..)

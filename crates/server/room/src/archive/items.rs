@@ -20,11 +20,13 @@ const STEP_ITEMS: usize = 128;
 impl Cursor {
     /// Reads the queue's record at position 0, and otherwise some items from the number `position` on.
     pub(super) fn queue(&self, reads: &dyn TableReads, key: &[u8], value: Bytes) -> Result<Step, TableError> {
-        let QueueHeader { name, settings, create_time, standing, .. } = QueueHeader::decode(value)?;
+        let QueueHeader { name, mut settings, create_time, standing, .. } = QueueHeader::decode(value)?;
         if standing == QueueStatus::Deleted {
             return Ok((Vec::new(), None));
         }
         if self.position == 0 {
+            // The room may be imported beside another pool.
+            settings.inherit(crate::Retries::default());
             let queue = ArchivedQueue { settings, create_time, automatic: standing == QueueStatus::DeadLetterQueue };
             return Ok((vec![Exported::Record(Archived::Queue(name, queue))], Some(1)));
         }
@@ -46,6 +48,8 @@ impl Cursor {
             items.extend(read::item(reads, self.keys.shard_id(), self.room, &name, number)?);
         }
         items.sort_by_key(|item| item.number);
+        // The copy's jobs keep their idempotency keys.
+        items.iter_mut().for_each(|item| item.origin = item.origin.or(Some(self.room)));
         let record = |item| Exported::Record(Archived::Item(name.clone(), Box::new(item)));
         Ok((items.into_iter().map(record).collect(), end))
     }
@@ -80,6 +84,8 @@ impl Cursor {
                 number: self.position + u64::from(place),
                 place: ItemStatus::Ready,
                 attempts: u32::from(!pack.fresh.has(place)),
+                uncounted: 0,
+                origin: None,
                 due: None,
                 held: None,
                 item,

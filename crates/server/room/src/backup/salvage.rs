@@ -34,6 +34,7 @@ pub fn forget_rooms(reads: &dyn TableReads, shard: ShardId, lost: &BTreeSet<Room
             Due::Queue(_, room, _) | Due::Session(room, _) | Due::Content(room, _) | Due::Dropped(room, _) => room,
             Due::Purge(room) | Due::Trim(room) | Due::Entries(room) => room,
             Due::Job(room, _) | Due::Stream(room, _) | Due::Pieces(room, ..) | Due::Abandoned(room, ..) => room,
+            Due::Wait(room, ..) | Due::FollowUp(room, _) => room,
             Due::Request(_) | Due::Former(_) => continue,
         };
         if lost.contains(&room) {

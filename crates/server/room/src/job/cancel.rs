@@ -3,9 +3,8 @@
 use conclave_types::{JobId, ParticipantName, RoomUid};
 
 use super::Job;
-use crate::operation::CancelItems;
-use crate::queue::Queue;
 use crate::queue::ack::held;
+use crate::queue::{Item, Queue};
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{CancelResult, Outcome, OutputRefusal, Refusal, TableError};
@@ -28,11 +27,8 @@ impl Apply for CancelJob {
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let CancelJob { room, job: id, if_sender, forget } = self;
         state.active_room(room)?.ok_or(Refusal::RoomNotFound)?;
-        let (sender, result) = match take_back(state, room, &id)? {
-            Some(sender) => {
-                CancelItems { room, queue: id.queue.clone(), items: vec![id.item] }.apply(state)?;
-                (sender, CancelResult::Cancelled)
-            }
+        let (sender, result) = match cancel_item(state, room, &id)? {
+            Some(item) => (item.sender, CancelResult::Cancelled),
             None => {
                 let ended = Job::find(state, room, &id)?.filter(|job| !job.is_expired_at(state.clock()));
                 (ended.ok_or(OutputRefusal::JobNotFound)?.sender, CancelResult::Gone)
@@ -42,6 +38,7 @@ impl Apply for CancelJob {
             return Err(OutputRefusal::JobNotFound.into());
         }
         if forget && let Some(mut job) = Job::find(state, room, &id)? {
+            job.flow.dead_letter = None;
             job.expire_at(state, room, &id, state.clock());
             state.next_revision(room)?;
         }
@@ -49,8 +46,8 @@ impl Apply for CancelJob {
     }
 }
 
-/// Makes an item wait in a record of its own. Returns its sender, or `None` if the item is gone.
-fn take_back(state: &mut State<'_>, room: RoomUid, id: &JobId) -> Result<Option<ParticipantName>, TableError> {
+/// Removes an item in any state, and returns it. Returns `None` if it is gone.
+pub(super) fn cancel_item(state: &mut State<'_>, room: RoomUid, id: &JobId) -> Result<Option<Item>, TableError> {
     let Some(number) = state.queue_number(room, &id.queue)? else { return Ok(None) };
     let mut queue = Queue::open(state, room, number)?;
     if id.item > queue.header.last_item {
@@ -62,7 +59,10 @@ fn take_back(state: &mut State<'_>, room: RoomUid, id: &JobId) -> Result<Option<
         queue.mark_item_ready(state, id.item, queue.item(state, id.item)?.priority, &history)?;
     }
     queue.move_undelivered_item_to_own_record(state, id.item)?;
-    let sender = queue.find_item(state, id.item)?.map(|item| item.sender);
+    let item = queue.find_item(state, id.item)?;
     queue.store_without_increasing_revision(state);
-    Ok(sender)
+    if item.is_some() {
+        Queue::open(state, room, number)?.cancel_items(state, &[id.item])?;
+    }
+    Ok(item)
 }

@@ -6,7 +6,7 @@ use conclave_types::{
     ContentId, DocumentNumber, FilePath, JobId, Revision, RoomNumber, RoomUid, SessionId, Slot, StreamPath, Timestamp,
 };
 
-use super::{CLASS_DUE, Keys, QueueNumber, name, take};
+use super::{CLASS_DUE, Keys, QueueNumber, escape, name, take, unescape};
 use crate::TableError;
 use crate::codec::damaged;
 
@@ -41,6 +41,10 @@ pub(crate) enum Due {
     Pieces(RoomUid, Revision, u64),
     /// This version of a file has to be deleted, because its item was discarded. Since feature level 5.
     Abandoned(RoomUid, ContentId, FilePath),
+    /// The wait of this name has reached its deadline. Since feature level 5.
+    Wait(RoomUid, JobId, String),
+    /// A job that has ended still has open waits, which one command could not remove. Since feature level 5.
+    FollowUp(RoomUid, JobId),
 }
 
 /// The kinds of timer that a queue has.
@@ -94,6 +98,8 @@ const DUE_JOB: u8 = 14;
 const DUE_STREAM: u8 = 15;
 const DUE_PIECES: u8 = 16;
 const DUE_ABANDONED: u8 = 17;
+const DUE_WAIT: u8 = 18;
+const DUE_FOLLOW_UP: u8 = 19;
 
 impl Due {
     /// Returns the room under which the index lists this timer.
@@ -114,6 +120,8 @@ impl Due {
             Due::Stream(room, _) => (DUE_STREAM, *room),
             Due::Pieces(room, ..) => (DUE_PIECES, *room),
             Due::Abandoned(room, ..) => (DUE_ABANDONED, *room),
+            Due::Wait(room, ..) => (DUE_WAIT, *room),
+            Due::FollowUp(room, _) => (DUE_FOLLOW_UP, *room),
             Due::Request(_) => (DUE_REQUEST, NO_ROOM),
             Due::Former(_) => (DUE_FORMER, NO_ROOM),
         }
@@ -130,7 +138,11 @@ impl Keys {
             Due::Session(_, session) => key.extend_from_slice(&session.0),
             Due::Dropped(_, document) => key.extend_from_slice(&document.0.to_be_bytes()),
             Due::Content(_, id) => key.extend_from_slice(&id.0.to_be_bytes()),
-            Due::Job(_, job) => key.extend_from_slice(job.to_string().as_bytes()),
+            Due::Job(_, job) | Due::FollowUp(_, job) => key.extend_from_slice(job.to_string().as_bytes()),
+            Due::Wait(_, job, name) => {
+                escape(job.to_string().as_bytes(), &mut key);
+                key.extend_from_slice(name.as_bytes());
+            }
             Due::Stream(_, path) => key.extend_from_slice(path.as_bytes()),
             Due::Pieces(_, content, from) => key.extend([content.0, *from].into_iter().flat_map(u64::to_be_bytes)),
             Due::Abandoned(_, id, path) => key.extend(id.0.to_be_bytes().iter().chain(path.as_bytes())),
@@ -182,6 +194,11 @@ impl Keys {
             DUE_CONTENT => Due::Content(room, ContentId(u64::from_be_bytes(take(&mut rest).ok_or_else(broken)?))),
             DUE_DROPPED => Due::Dropped(room, DocumentNumber(u32::from_be_bytes(take(&mut rest).ok_or_else(broken)?))),
             DUE_JOB => Due::Job(room, name(std::mem::take(&mut rest).to_vec()).ok_or_else(broken)?),
+            DUE_FOLLOW_UP => Due::FollowUp(room, name(std::mem::take(&mut rest).to_vec()).ok_or_else(broken)?),
+            DUE_WAIT => {
+                let job = unescape(&mut rest).and_then(name).ok_or_else(broken)?;
+                Due::Wait(room, job, name(std::mem::take(&mut rest).to_vec()).ok_or_else(broken)?)
+            }
             DUE_STREAM => Due::Stream(room, name(std::mem::take(&mut rest).to_vec()).ok_or_else(broken)?),
             DUE_PIECES => {
                 let mut number = || take(&mut rest).map(u64::from_be_bytes).ok_or_else(broken);

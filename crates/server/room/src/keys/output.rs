@@ -14,18 +14,22 @@ impl Keys {
     }
 
     pub fn job(&self, room: RoomUid, job: &JobId) -> Vec<u8> {
-        self.of_job(room, Tag::Job, job, b"")
+        self.of_job(room, Tag::Job, job, "")
     }
 
     pub fn job_result(&self, room: RoomUid, job: &JobId, step: &str) -> Vec<u8> {
-        self.of_job(room, Tag::JobResult, job, step.as_bytes())
+        self.of_job(room, Tag::JobResult, job, step)
     }
 
-    pub fn job_results(&self, room: RoomUid, job: &JobId) -> Range<Vec<u8>> {
-        self.job_result(room, job, "")..self.of_job(room, Tag::JobResult, job, &[0xff])
+    /// Returns the keys of a job's results, steps, waits or signals.
+    pub fn range_of_job(&self, room: RoomUid, tag: Tag, job: &JobId) -> Range<Vec<u8>> {
+        let start = self.of_job(room, tag, job, "");
+        // No name has this byte.
+        let end = [&start[..], &[0xff]].concat();
+        start..end
     }
 
-    /// Returns the job and the step in the key of a job or of a result.
+    /// Returns the job and the name in a key that [`Self::of_job`] has made.
     pub fn parse_job(&self, key: &[u8]) -> Result<(JobId, String), TableError> {
         let (_, mut rest) = self.split_room_data_key(key)?;
         let mut parse = || {
@@ -64,11 +68,11 @@ impl Keys {
         self.stream_piece(room, content, offset + 1)..self.stream_piece(room, content, u64::MAX)
     }
 
-    fn of_job(&self, room: RoomUid, tag: Tag, job: &JobId, rest: &[u8]) -> Vec<u8> {
-        let mut key = self.room(room, tag, job.queue.as_bytes().len() + 10 + rest.len());
+    pub fn of_job(&self, room: RoomUid, tag: Tag, job: &JobId, name: &str) -> Vec<u8> {
+        let mut key = self.room(room, tag, job.queue.as_bytes().len() + 10 + name.len());
         escape(job.queue.as_bytes(), &mut key);
         key.extend_from_slice(&job.item.to_be_bytes());
-        key.extend_from_slice(rest);
+        key.extend_from_slice(name.as_bytes());
         key
     }
 }

@@ -12,7 +12,7 @@ use super::pack::{FIRST_ATTEMPT, PackItemSet};
 use super::{DeliveryHistory, DisconnectMark, InFlightRecord, Packed, Queue};
 use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{Conclusion, DeliveryResult, Outcome, Receiver, Refusal, TableError, Tables, job};
+use crate::{DeliveryResult, Outcome, Receiver, Refusal, TableError, TableReads, Tables, job};
 
 /// Acknowledges deliveries, which removes their items.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -221,13 +221,12 @@ impl Queue {
         if let Some(history) = load(&state.overlay, &ready)? {
             return Ok(Some(history));
         }
-        let until = state.keys.item_delay_end_key(self.room, self.number, number);
-        match load(&state.overlay, &until)? {
-            Some(super::item::DelayedUntil(due)) => {
-                load(&state.overlay, &state.keys.delayed(self.room, self.number, due, number))
-            }
-            None => Ok(Some(DeliveryHistory::default())),
+        if let Some(history) = self.delivery_history_of_delayed_item(state, number)? {
+            return Ok(Some(history));
         }
+        let key = item.group.map(|group| state.keys.grouped(self.room, self.number, &group, number));
+        let value = key.map(|key| state.overlay.get(&key)).transpose()?.flatten();
+        DeliveryHistory::of_grouped_item(value.unwrap_or_default()).map(Some)
     }
 }
 
@@ -262,7 +261,7 @@ fn settle(state: &mut State<'_>, queue: &mut Queue, item: u64, in_flight: &InFli
     if in_flight.has_options {
         let record = queue.item(state, item)?;
         if record.is_tracked {
-            job::conclude(state, room, &queue.job_id(item), Conclusion::Complete, Some(in_flight.attempt()))?;
+            job::conclude(state, room, &queue.job_id(item), job::Ending::Acked { attempt: in_flight.attempt() })?;
         }
         return queue.remove(state, item, &record);
     }

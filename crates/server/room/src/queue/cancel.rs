@@ -8,7 +8,7 @@ use super::Queue;
 use super::place::Left;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{CancelResult, Conclusion, Outcome, job};
+use crate::{CancelResult, Outcome, TableError, job};
 
 /// Removes items that are not leased.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,8 +28,15 @@ impl Apply for CancelItems {
     }
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        let CancelItems { room, queue: ref name, ref items } = self;
-        let mut queue = Queue::find(state, room, name)?;
+        Ok(Queue::find(state, self.room, &self.queue)?.cancel_items(state, &self.items)?)
+    }
+}
+
+impl Queue {
+    /// Removes those of the items that are not leased, and stores the queue.
+    pub fn cancel_items(self, state: &mut State<'_>, items: &[u64]) -> Result<Outcome, TableError> {
+        let room = self.room;
+        let mut queue = self;
         let mut results = Vec::with_capacity(items.len());
         let (mut cancelled, mut by_time) = (0, BTreeMap::<_, BTreeSet<u64>>::new());
         for number in items {
@@ -44,7 +51,7 @@ impl Apply for CancelItems {
                 Left::InFlight => CancelResult::InFlight,
                 Left::Waiting(_) => {
                     if item.is_tracked {
-                        job::conclude(state, room, &queue.job_id(*number), Conclusion::Cancelled, None)?;
+                        job::conclude(state, room, &queue.job_id(*number), job::Ending::Cancelled)?;
                     }
                     queue.abandon(state, *number, &item)?;
                     cancelled += 1;

@@ -1,6 +1,6 @@
 //! Creates queues and changes their settings.
 
-use conclave_types::{QueueName, RoomUid};
+use conclave_types::{FeatureLevel, QueueName, RoomUid};
 
 use super::{Queue, SettingsPatch};
 use crate::command::Configure;
@@ -32,6 +32,9 @@ impl Apply for ConfigureQueue {
             return Err(Refusal::QueueExists.into());
         }
         let most_before = queue.header.settings.max_deliveries_per_consumer();
+        if state.level >= FeatureLevel(5) {
+            queue.header.settings.note_own(&settings);
+        }
         settings.apply(&mut queue.header.settings);
         if queue.header.settings.dead_letter_queue.as_ref() == Some(name) {
             return Err(Refusal::SameQueue.into());

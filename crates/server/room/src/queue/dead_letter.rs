@@ -10,7 +10,7 @@ use super::{DeadLetter, DeadLetterReason, DeliveryHistory, Item, Queue, QueueHea
 use crate::codec::damaged;
 use crate::outbox::{self, OutboxChange};
 use crate::state::State;
-use crate::{Conclusion, TableError, job};
+use crate::{TableError, job};
 
 /// Suffix of the default name of a dead-letter queue.
 const SUFFIX: &str = ".dead";
@@ -32,8 +32,12 @@ impl Queue {
         if item.is_tracked {
             let cause =
                 history.failures.last().map(|failure| failure.reason.as_str()).filter(|cause| !cause.is_empty());
-            let failed = Conclusion::Failed(cause.unwrap_or("the item became a dead letter").into());
-            job::conclude(state, self.room, &self.job_id(number), failed, None)?;
+            let ending = job::Ending::DeadLetter {
+                letter: dead_letters.job_id(dead_letters.header.last_item + 1),
+                error: cause.unwrap_or("the item became a dead letter").into(),
+                is_error_public: cause.is_none() || reason == DeadLetterReason::Rejected,
+            };
+            job::conclude(state, self.room, &self.job_id(number), ending)?;
         }
         self.remove(state, number, &item)?;
         self.header.totals.dead += 1;
@@ -54,6 +58,7 @@ impl Queue {
             group: None,
             dead: Some(dead),
             is_tracked: false,
+            keeps_job: item.is_tracked && state.level >= job::FLOW_LEVEL,
             ..item
         };
         dead_letters.header.last_item += 1;
@@ -66,7 +71,7 @@ impl Queue {
             to_item: dead_letters.header.last_item,
         };
         outbox::record(state, self.room, change)?;
-        dead_letters.place(state, dead_letters.header.last_item, letter, None)?;
+        dead_letters.place(state, dead_letters.header.last_item, letter, None, &DeliveryHistory::default())?;
         dead_letters.store_at_revision(state, revision)
     }
 

@@ -133,12 +133,14 @@ pub(crate) struct DeliveryHistory {
     /// Number of deliveries that do not count towards the attempt limit. A delivery does not count if the consumer
     /// returned the item unprocessed, or if the consumer crashed while holding several items.
     pub released: u32,
+    /// Number of the released deliveries that are failures which the consumer has spared. Since feature level 5.
+    pub spared: u32,
     pub failures: Vec<Failure>,
 }
 
 /// Tag that precedes the `released` count (deliveries that do not count as attempts) in an encoded `DeliveryHistory`.
 /// The decoder cannot mistake the tag for an encoded failure, because a failure starts with an attempt number, which is
-/// never 0.
+/// never 0. A second such tag precedes the `spared` count.
 const RELEASED: u32 = 0;
 
 impl DeliveryHistory {
@@ -173,12 +175,25 @@ impl DeliveryHistory {
         self.failures.push(failure);
     }
 
+    /// Returns the value under the key of an item that waits in its group: empty, unless the item was delivered before.
+    pub fn encode_for_grouped_item(&self) -> Bytes {
+        if self.attempts == 0 { Bytes::new() } else { self.encode() }
+    }
+
+    pub fn of_grouped_item(value: Bytes) -> Result<DeliveryHistory, TableError> {
+        if value.is_empty() { Ok(DeliveryHistory::default()) } else { DeliveryHistory::decode(value) }
+    }
+
     /// Writes all fields except `attempts`.
     pub(super) fn write_fields_except_attempts(&self, writer: &mut Writer) {
         self.failures.iter().for_each(|failure| failure.write(writer));
         if self.released > 0 {
             writer.varint(RELEASED.into());
             writer.varint(self.released.into());
+        }
+        if self.spared > 0 {
+            writer.varint(RELEASED.into());
+            writer.varint(self.spared.into());
         }
     }
 
@@ -189,7 +204,8 @@ impl DeliveryHistory {
         let mut history = DeliveryHistory { attempts, ..DeliveryHistory::default() };
         while !reader.is_at_end() {
             match reader.u32()? {
-                RELEASED => history.released = reader.u32()?,
+                RELEASED if history.released == 0 => history.released = reader.u32()?,
+                RELEASED => history.spared = reader.u32()?,
                 attempt => history.failures.push(Failure::read(attempt, reader)?),
             }
         }

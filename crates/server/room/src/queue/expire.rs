@@ -145,7 +145,7 @@ impl Queue {
         for lost in leases.over {
             let kind = self.record_expired_lease(state, &lost)?;
             let in_flight = self.end_lease(state, lost.item, lost.held)?;
-            let failed = FailedDelivery { kind, reason: String::new(), delay_ms: None };
+            let failed = FailedDelivery { kind, reason: String::new(), delay_ms: None, spare: false };
             self.handle_failed_delivery(state, lost.item, in_flight, failed, revision)?;
         }
         self.header.leased_from = leases.first_left.unwrap_or(self.header.last_item + 1);

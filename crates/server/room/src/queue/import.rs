@@ -15,7 +15,7 @@ use crate::read::ItemView;
 use crate::room::RoomHeader;
 use crate::state::State;
 use crate::transaction::ApplyError;
-use crate::{Job, Refusal, TableError, TableReads};
+use crate::{FLOW_LEVEL, Job, Refusal, TableError, TableReads};
 
 pub(crate) fn queue(
     state: &mut State<'_>,
@@ -41,13 +41,14 @@ pub(crate) fn queue(
 }
 
 pub(crate) fn item(state: &mut State<'_>, room: RoomUid, name: &QueueName, view: ItemView) -> Result<(), ApplyError> {
-    let ItemView { number, item, sender, send_time, revision, priority, group, expires, attempts, due, dead, .. } =
-        view;
+    let history = DeliveryHistory { attempts: view.attempts, released: view.uncounted, ..DeliveryHistory::default() };
+    let ItemView { number, item, sender, send_time, revision, priority, group, expires, origin, due, dead, .. } = view;
     let mut queue = Queue::find(state, room, name)?;
     // A group finds its next item by looking at higher numbers.
     require(number > queue.header.last_item && is_plausible(number, state.clock()))?;
     require(Job::find(state, room, &queue.job_id(number))?.is_none())?;
-    require(usize::from(priority) < queue.header.levels.len() && attempts < u32::MAX / 2)?;
+    require(usize::from(priority) < queue.header.levels.len() && history.attempts < u32::MAX / 2)?;
+    require(history.released <= history.attempts)?;
     require(dead.as_ref().is_none_or(|dead| group.is_none() && dead.failures.len() <= MAX_FAILURES))?;
     let item = Item {
         sender,
@@ -58,6 +59,8 @@ pub(crate) fn item(state: &mut State<'_>, room: RoomUid, name: &QueueName, view:
         group,
         dead,
         is_tracked: false,
+        keeps_job: false,
+        origin,
         files: Vec::new(),
         item,
     };
@@ -66,15 +69,13 @@ pub(crate) fn item(state: &mut State<'_>, room: RoomUid, name: &QueueName, view:
     }
     queue.header.last_item = number;
     queue.header.totals.sent += 1;
-    let grouped = queue.header.grouped;
-    queue.place(state, number, item, due)?;
-    if attempts > 0 && queue.header.grouped == grouped {
-        let key = match due.filter(|due| *due > state.clock()) {
-            Some(due) => state.keys.delayed(room, queue.number, due, number),
-            None => state.keys.ready(room, queue.number, priority, number),
-        };
-        state.overlay.put(key, DeliveryHistory { attempts, ..DeliveryHistory::default() }.encode());
-    }
+    let is_behind = match &item.group {
+        Some(group) => state.overlay.get(&state.keys.item_group_key(room, queue.number, group))?.is_some(),
+        None => false,
+    };
+    // Below this level, an item that waits in its group has no history.
+    let history = if is_behind && state.level < FLOW_LEVEL { DeliveryHistory::default() } else { history };
+    queue.place(state, number, item, due, &history)?;
     queue.store_without_increasing_revision(state);
     Ok(())
 }

@@ -2,7 +2,9 @@
 //! [`delivery_history`](super::delivery_history).
 
 use bytes::Bytes;
-use conclave_types::{ContentId, ParticipantName, Revision, Sequence, SessionId, Timestamp};
+use conclave_types::{
+    ContentId, JobId, ParticipantName, Revision, RoomNumber, RoomUid, Sequence, SessionId, Slot, Timestamp,
+};
 
 use super::delivery_history::{DeadLetter, DeliveryHistory};
 use crate::codec::{Reader, Record, Writer, encoded_varint_len};
@@ -25,6 +27,10 @@ pub(crate) struct Item {
     pub dead: Option<DeadLetter>,
     /// True if the item has a [job's record](crate::job).
     pub is_tracked: bool,
+    /// True for a dead letter that keeps the record of its failed job for a redrive.
+    pub keeps_job: bool,
+    /// The room to which the item was sent, if it was copied from there. It is part of the job's idempotency key.
+    pub origin: Option<RoomUid>,
     pub files: Vec<Attached>,
     pub item: Bytes,
 }
@@ -32,9 +38,14 @@ pub(crate) struct Item {
 impl Item {
     /// True if the item has one of these options: a priority, an expiry time or a group. The options are part of the
     /// item's index keys. So code that removes such an item must first read the item's record, to know which index keys
-    /// to delete. The same goes for a tracked item.
+    /// to delete. The same goes for an item that has or keeps the record of a job.
     pub fn has_options(&self) -> bool {
-        self.priority != 0 || self.expires.is_some() || self.group.is_some() || self.is_tracked
+        self.priority != 0 || self.expires.is_some() || self.group.is_some() || self.is_tracked || self.keeps_job
+    }
+
+    /// Returns the job that has failed, if the item is a dead letter.
+    pub fn origin_job(&self) -> Option<JobId> {
+        self.dead.as_ref().map(|dead| JobId { queue: dead.queue.clone(), item: dead.item })
     }
 
     pub fn is_over(&self, clock: Timestamp) -> bool {
@@ -46,8 +57,10 @@ const HAS_EXPIRY: u8 = 1;
 const HAS_GROUP: u8 = 2;
 const HAS_DEAD_LETTER: u8 = 4;
 const IS_TRACKED: u8 = 8;
-/// Since feature level 5.
+/// Since feature level 5, like the following flags.
 const HAS_FILES: u8 = 16;
+const KEEPS_JOB: u8 = 32;
+const HAS_ORIGIN: u8 = 64;
 
 impl Record for Item {
     const NAME: &'static str = "item";
@@ -65,10 +78,16 @@ impl Record for Item {
             | flag(self.group.is_some(), HAS_GROUP)
             | flag(self.dead.is_some(), HAS_DEAD_LETTER)
             | flag(self.is_tracked, IS_TRACKED)
-            | flag(!self.files.is_empty(), HAS_FILES));
+            | flag(!self.files.is_empty(), HAS_FILES)
+            | flag(self.keeps_job, KEEPS_JOB)
+            | flag(self.origin.is_some(), HAS_ORIGIN));
         self.expires.iter().for_each(|expires| writer.time(*expires));
         self.group.iter().for_each(|group| writer.bytes(group));
         self.dead.iter().for_each(|dead| dead.write(writer));
+        if let Some(origin) = self.origin {
+            writer.varint(origin.slot.0.into());
+            writer.varint(origin.number.0);
+        }
         if !self.files.is_empty() {
             writer.varint(self.files.len() as u64);
         }
@@ -82,10 +101,14 @@ impl Record for Item {
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (sender, send_time, revision) = (reader.participant()?, reader.time()?, reader.revision()?);
         let (priority, flags) = (reader.u8()?, reader.u8()?);
-        if flags >= HAS_FILES << 1 {
+        if flags >= HAS_ORIGIN << 1 {
             return Err(reader.damaged("unknown flag"));
         }
         let has = |flag: u8| flags & flag != 0;
+        let origin = |reader: &mut Reader| {
+            let slot = reader.u32()?.try_into().map_err(|_| reader.damaged("slot"))?;
+            Ok::<_, TableError>(RoomUid { slot: Slot(slot), number: RoomNumber(reader.varint()?) })
+        };
         Ok(Item {
             sender,
             send_time,
@@ -95,6 +118,8 @@ impl Record for Item {
             group: has(HAS_GROUP).then(|| reader.bytes()).transpose()?,
             dead: has(HAS_DEAD_LETTER).then(|| DeadLetter::read(reader)).transpose()?,
             is_tracked: has(IS_TRACKED),
+            keeps_job: has(KEEPS_JOB),
+            origin: has(HAS_ORIGIN).then(|| origin(reader)).transpose()?,
             files: (0..if has(HAS_FILES) { reader.varint()? } else { 0 })
                 .map(|_| Ok(Attached { path: reader.file_path()?, id: ContentId(reader.varint()?) }))
                 .collect::<Result<_, TableError>>()?,
@@ -272,6 +297,8 @@ pub(crate) struct ItemGroup {
     /// Number of the group's first item. Only this item can be ready, in flight or delayed. The group's other items
     /// wait behind it.
     pub head: u64,
+    /// The lowest number of a redriven item that waits although it is older than the head. Since feature level 5.
+    pub redriven: Option<u64>,
 }
 
 impl Record for ItemGroup {
@@ -279,10 +306,11 @@ impl Record for ItemGroup {
 
     fn write(&self, writer: &mut Writer) {
         writer.varint(self.head);
+        self.redriven.iter().for_each(|number| writer.varint(*number));
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(ItemGroup { head: reader.varint()? })
+        Ok(ItemGroup { head: reader.varint()?, redriven: (!reader.is_at_end()).then(|| reader.varint()).transpose()? })
     }
 }
 
@@ -322,6 +350,8 @@ mod tests {
             group: None,
             dead: None,
             is_tracked: false,
+            keeps_job: false,
+            origin: None,
             files: Vec::new(),
             item: Bytes::from_static(b"body"),
         };
@@ -345,17 +375,25 @@ mod tests {
             b"body",
         ];
         assert_eq!(&item.encode()[..], expected.concat());
-        assert_eq!(Item::decode(item.encode()), Ok(item));
+        assert_eq!(Item::decode(item.encode()), Ok(item.clone()));
+        let origin = Some(RoomUid { slot: Slot(3), number: RoomNumber(4) });
+        let copy = Item { expires: None, group: None, dead: None, keeps_job: true, origin, ..item };
+        assert_eq!(&copy.encode()[..], b"\x03\x03ann\x01\x02\x09\x60\x03\x04body");
+        assert_eq!(Item::decode(copy.encode()), Ok(copy));
 
         assert_eq!(&DeliveryHistory { attempts: 3, ..DeliveryHistory::default() }.encode()[..], [1, 3]);
-        let mut history = DeliveryHistory { attempts: 3, released: 0, failures: vec![failure] };
+        let mut history = DeliveryHistory { attempts: 3, released: 0, spared: 0, failures: vec![failure] };
         assert_eq!(&history.encode()[..], b"\x01\x03\x01\x01c\x02\x02\x03why");
         assert_eq!(DeliveryHistory::decode(history.encode()), Ok(history.clone()));
         history.released = 2;
         assert_eq!(&history.encode()[..], b"\x01\x03\x01\x01c\x02\x02\x03why\x00\x02");
         assert_eq!(DeliveryHistory::decode(history.encode()), Ok(history));
         assert_eq!(&DelayedUntil(Timestamp(5)).encode()[..], [1, 5]);
-        assert_eq!(&ItemGroup { head: 5 }.encode()[..], [1, 5]);
+        let spared = DeliveryHistory { attempts: 3, released: 2, spared: 1, failures: Vec::new() };
+        assert_eq!(&spared.encode()[..], [1, 3, 0, 2, 0, 1]);
+        assert_eq!(DeliveryHistory::decode(spared.encode()), Ok(spared));
+        assert_eq!(&ItemGroup { head: 5, redriven: None }.encode()[..], [1, 5]);
+        assert_eq!(&ItemGroup { head: 5, redriven: Some(2) }.encode()[..], [1, 5, 2]);
         assert_eq!(&MessageIdRecord { item: 5, forget_at: Timestamp(6) }.encode()[..], [1, 5, 6]);
     }
 

@@ -150,7 +150,7 @@ impl LeaseItems {
             let in_flight = InFlightRecord::decode(value)?;
             if in_flight.receiver == self.receiver && !in_flight.is_over(clock) {
                 let item = Keys::parse_trailing_number(&key)?;
-                held.push(delivered(item, queue.item(state, item)?, in_flight.attempt(), in_flight.deadline));
+                held.push(in_flight.delivered(item, queue.item(state, item)?));
             }
         }
         let firsts = lowest_possible_pack_start(queue.header.leased_from)..u64::MAX;
@@ -204,6 +204,7 @@ impl LeaseItems {
         let mut deliveries = Vec::with_capacity(chosen.len());
         for Chosen { ready_item, item } in chosen {
             let attempt = ready_item.history.attempts.saturating_add(1);
+            let uncounted = ready_item.history.released;
             if let (None, Some(record)) = (ready_item.pack, &item) {
                 if self.take {
                     queue.remove(state, ready_item.number, record)?;
@@ -216,7 +217,7 @@ impl LeaseItems {
             }
             deliveries.extend(item.map(|record| {
                 let delivered = delivered(ready_item.number, record, attempt, deadline);
-                DeliveredItem { isolation_ms, ..delivered }
+                DeliveredItem { isolation_ms, uncounted, ..delivered }
             }));
         }
         queue.header.totals.delivered += taken;
@@ -330,7 +331,14 @@ fn choose(
     Ok(chosen)
 }
 
-pub(crate) fn delivered(item: u64, record: Item, attempt: u32, deadline: Timestamp) -> DeliveredItem {
+impl InFlightRecord {
+    /// Describes the delivery that this lease belongs to.
+    pub fn delivered(&self, item: u64, record: Item) -> DeliveredItem {
+        DeliveredItem { uncounted: self.history.released, ..delivered(item, record, self.attempt(), self.deadline) }
+    }
+}
+
+fn delivered(item: u64, record: Item, attempt: u32, deadline: Timestamp) -> DeliveredItem {
     DeliveredItem {
         delivery: DeliveryId { item, attempt },
         item: record.item,
@@ -341,6 +349,8 @@ pub(crate) fn delivered(item: u64, record: Item, attempt: u32, deadline: Timesta
         priority: record.priority,
         group: record.group,
         dead: record.dead,
+        uncounted: 0,
+        origin: record.origin,
         isolation_ms: 0,
     }
 }

@@ -4,6 +4,9 @@
 //! If the command names a destination queue, the move is treated like a send: a closed or full destination refuses all
 //! items. If the command names no destination, each dead letter returns to its original queue. If that queue is closed
 //! or full, the dead letter is skipped. A returning dead letter never makes a full queue drop other items.
+//!
+//! From feature level 5 on, a dead letter that returns to its original queue is the same job again: it has its old
+//! number, its record, and further attempt numbers, so that no delivery id is issued twice.
 
 use std::ops::ControlFlow;
 
@@ -11,11 +14,11 @@ use conclave_types::{QueueName, Revision, RoomUid};
 
 use super::packed::ItemReader;
 use super::send::MAX_DROPS;
-use super::{Item, Queue, QueueState};
+use super::{DeadLetter, DeliveryHistory, Item, Queue, QueueState};
 use crate::advance::{Budget, MAX_TOUCHED_BYTES};
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{Outcome, Refusal, TableError, TableReads};
+use crate::{Outcome, Refusal, TableError, TableReads, job};
 
 /// Maximum number of items that one command skips while returning dead letters to their original queues. The command
 /// skips an item if it is not a dead letter, or if its original queue refuses it.
@@ -142,7 +145,7 @@ impl MoveResult {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Moves one item to the end of `target`, which must have space for the item.
+    /// Moves one item to `target`, which must have space for the item.
     fn move_item(
         &mut self,
         state: &mut State<'_>,
@@ -217,18 +220,40 @@ fn open_destination_queue(state: &mut State<'_>, room: RoomUid, name: &QueueName
 }
 
 impl Queue {
-    /// Appends an item from another queue to this queue.
+    /// Adds an item from another queue to this queue.
     fn append_moved_item(&mut self, state: &mut State<'_>, item: Item, revision: Revision) -> Result<(), TableError> {
         let kept_to = self.header.settings.retention_ms.map(|expiries| state.clock().plus_ms(expiries));
         // A moved item keeps its expiry time, unless this queue's retention period ends earlier. Dead letters are an
         // exception: their old expiry time is dropped, and only this queue's retention period applies.
-        let (group, expires) = match item.dead {
-            Some(dead) => (dead.group, kept_to),
-            None => (item.group, item.expires.into_iter().chain(kept_to).min()),
+        let (group, expires) = match &item.dead {
+            Some(dead) => (dead.group.clone(), kept_to),
+            None => (item.group.clone(), item.expires.into_iter().chain(kept_to).min()),
         };
-        let item = Item { revision, expires, group, dead: None, is_tracked: false, ..item };
-        self.header.last_item += 1;
+        let dead = item.dead.clone();
+        let item = Item { revision, expires, group, dead: None, is_tracked: false, keeps_job: false, ..item };
         self.header.totals.sent += 1;
-        self.place(state, self.header.last_item, item, None)
+        if let Some(dead) = dead
+            && self.can_take_back(state, &dead)?
+        {
+            let is_tracked = job::conclude::revive(state, self.room, &self.job_id(dead.item))?;
+            let history = DeliveryHistory { attempts: dead.attempts, released: dead.attempts, ..Default::default() };
+            return self.place(state, dead.item, Item { is_tracked, ..item }, None, &history);
+        }
+        self.header.last_item += 1;
+        self.place(state, self.header.last_item, Item { origin: None, ..item }, None, &DeliveryHistory::default())
+    }
+
+    /// True if a dead letter can have its old number in this queue. Only an archive can have given that to another item.
+    fn can_take_back(&self, state: &mut State<'_>, dead: &DeadLetter) -> Result<bool, TableError> {
+        if state.level < job::FLOW_LEVEL || dead.queue != self.header.name {
+            return Ok(false);
+        }
+        if !(1..=self.header.last_item).contains(&dead.item) || dead.attempts >= u32::MAX / 2 {
+            return Ok(false);
+        }
+        let packed = state.packed(self.room, self.number, dead.item)?;
+        Ok(self.find_item(state, dead.item)?.is_none()
+            && packed.is_none_or(|packed| !packed.is_undelivered() && packed.lease().is_none())
+            && state.attempt_number_of_ack(self.room, self.number, dead.item)?.is_none())
     }
 }

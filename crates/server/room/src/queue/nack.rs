@@ -1,5 +1,6 @@
 //! Handles failed deliveries: the consumer nacked or rejected them, or their leases expired.
 
+use conclave_types::job::MAX_SPARED_ATTEMPTS;
 use conclave_types::{DeliveryId, QueueName, Revision, RoomUid, Timestamp};
 
 use super::ack::{CheckedDeliveries, check_deliveries};
@@ -25,6 +26,8 @@ pub struct NackDeliveries {
     pub reject: bool,
     /// The consumer did not try to process the items, so the deliveries do not count as attempts.
     pub release: bool,
+    /// The failure does not count as an attempt, unless the item has been spared too often. Since feature level 5.
+    pub spare: bool,
     pub reason: String,
 }
 
@@ -52,7 +55,8 @@ impl Apply for NackDeliveries {
                 queue.requeue_unprocessed_item(state, item, in_flight, self.delay_ms.unwrap_or_default())?;
                 continue;
             }
-            let failed = FailedDelivery { kind, reason: self.reason.clone(), delay_ms: self.delay_ms };
+            let failed =
+                FailedDelivery { kind, reason: self.reason.clone(), delay_ms: self.delay_ms, spare: self.spare };
             queue.handle_failed_delivery(state, item, in_flight, failed, revision)?;
         }
         queue.store_at_revision(state, revision)?;
@@ -65,6 +69,7 @@ pub(crate) struct FailedDelivery {
     pub kind: FailureKind,
     pub reason: String,
     pub delay_ms: Option<u64>,
+    pub spare: bool,
 }
 
 impl Queue {
@@ -79,7 +84,7 @@ impl Queue {
     ) -> Result<(), TableError> {
         let clock = state.clock();
         let InFlightRecord { consumer, has_options, mut history, .. } = in_flight;
-        let FailedDelivery { kind, reason, delay_ms } = failed;
+        let FailedDelivery { kind, reason, delay_ms, spare } = failed;
         let kind = match kind {
             // When a consumer crashes while holding several items, the crash normally does not count towards any item's
             // attempt limit. But count the crash if the item's history already holds `MAX_FAILURES` crashes of this
@@ -91,7 +96,9 @@ impl Queue {
         };
         history.add(Failure { attempt: history.attempts, consumer, time: clock, kind, reason });
         self.header.totals.failed += 1;
-        let is_attempt = kind != FailureKind::SharedLoss;
+        let is_spared = spare && history.spared < MAX_SPARED_ATTEMPTS;
+        let is_attempt = kind != FailureKind::SharedLoss && !is_spared;
+        history.spared += u32::from(is_spared);
         history.released = history.released.saturating_add(u32::from(!is_attempt));
 
         let max_attempts = self.header.settings.max_attempts;
@@ -129,7 +136,7 @@ impl Queue {
 
     /// Requeues an item that its consumer did not try to process. The delivery does not count as an attempt and never
     /// dead-letters the item.
-    fn requeue_unprocessed_item(
+    pub fn requeue_unprocessed_item(
         &mut self,
         state: &mut State<'_>,
         number: u64,

@@ -295,6 +295,8 @@ impl Bodies {
             group: None,
             dead: None,
             is_tracked: false,
+            keeps_job: false,
+            origin: None,
             files: Vec::new(),
             item: item.clone(),
         })

@@ -15,7 +15,7 @@ use crate::advance::Budget;
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueTimer};
 use crate::state::{State, load};
-use crate::{Conclusion, TableError, TableReads, Tables, job};
+use crate::{TableError, TableReads, Tables, job};
 
 /// A ready item.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,14 +49,15 @@ pub(crate) enum Left {
 }
 
 impl Queue {
-    /// Writes the record of a new item. The item becomes ready, is delayed, or waits behind the earlier items of its
-    /// group.
+    /// Writes the record of an item that enters the queue. The item becomes ready, is delayed, or waits behind the head
+    /// of its group.
     pub fn place(
         &mut self,
         state: &mut State<'_>,
         number: u64,
         item: Item,
         not_before: Option<Timestamp>,
+        history: &DeliveryHistory,
     ) -> Result<(), TableError> {
         let due = not_before.filter(|due| *due > state.clock());
         state.overlay.put(state.keys.item(self.room, self.number, number), item.encode());
@@ -67,17 +68,20 @@ impl Queue {
         }
         if let Some(group) = &item.group {
             let key = state.keys.item_group_key(self.room, self.number, group);
-            if state.overlay.get(&key)?.is_some() {
+            if let Some(present) = load::<ItemGroup>(&state.overlay, &key)? {
+                if number < present.redriven.unwrap_or(present.head) {
+                    state.overlay.put(key, ItemGroup { redriven: Some(number), ..present }.encode());
+                }
                 let waiting = state.keys.grouped(self.room, self.number, group, number);
-                state.overlay.put(waiting, bytes::Bytes::new());
+                state.overlay.put(waiting, history.encode_for_grouped_item());
                 self.header.grouped += 1;
                 return Ok(());
             }
-            state.overlay.put(key, ItemGroup { head: number }.encode());
+            state.overlay.put(key, ItemGroup { head: number, redriven: None }.encode());
         }
         match due {
-            Some(due) => self.delay(state, number, due, &DeliveryHistory::default()),
-            None => self.mark_item_ready(state, number, item.priority, &DeliveryHistory::default()),
+            Some(due) => self.delay(state, number, due, history),
+            None => self.mark_item_ready(state, number, item.priority, history),
         }
     }
 
@@ -110,6 +114,26 @@ impl Queue {
         Ok(())
     }
 
+    pub fn delivery_history_of_delayed_item(
+        &self,
+        state: &State<'_>,
+        number: u64,
+    ) -> Result<Option<DeliveryHistory>, TableError> {
+        let until = state.keys.item_delay_end_key(self.room, self.number, number);
+        let Some(DelayedUntil(due)) = load(&state.overlay, &until)? else { return Ok(None) };
+        load(&state.overlay, &state.keys.delayed(self.room, self.number, due, number))
+    }
+
+    /// Makes an item ready if it has been delayed since its delivery `attempt`. Returns false otherwise.
+    pub fn end_delay(&mut self, state: &mut State<'_>, number: u64, attempt: u32) -> Result<bool, TableError> {
+        let history = self.delivery_history_of_delayed_item(state, number)?;
+        let Some(history) = history.filter(|history| history.attempts == attempt) else { return Ok(false) };
+        let item = self.item(state, number)?;
+        self.leave(state, number, &item)?;
+        self.mark_item_ready(state, number, item.priority, &history)?;
+        Ok(true)
+    }
+
     /// Removes an item from the index that lists it as ready, delayed or waiting in its group. A leased item is left
     /// unchanged.
     pub fn leave(&mut self, state: &mut State<'_>, number: u64, item: &Item) -> Result<Left, TableError> {
@@ -136,12 +160,10 @@ impl Queue {
         }
         let group = item.group.as_ref().ok_or_else(|| damaged(Item::NAME, "it stands nowhere"))?;
         let grouped = state.keys.grouped(room, queue, group, number);
-        if state.overlay.get(&grouped)?.is_none() {
-            return Err(damaged(Item::NAME, "it stands nowhere"));
-        }
+        let value = state.overlay.get(&grouped)?.ok_or_else(|| damaged(Item::NAME, "it stands nowhere"))?;
         state.overlay.delete(grouped);
         self.header.decrease_grouped_count()?;
-        Ok(Left::Waiting(DeliveryHistory::default()))
+        Ok(Left::Waiting(DeliveryHistory::of_grouped_item(value)?))
     }
 
     /// Like [`Self::remove`], for an item that nobody will process. Its files go with it.
@@ -156,13 +178,12 @@ impl Queue {
         if item.is_tracked {
             // A caller that knows a better cause has concluded the job already.
             let cause = if item.is_over(state.clock()) { "has expired" } else { "was purged, dropped, taken or moved" };
-            job::conclude(
-                state,
-                self.room,
-                &self.job_id(number),
-                Conclusion::Failed(format!("the item {cause}")),
-                None,
-            )?;
+            job::conclude(state, self.room, &self.job_id(number), job::Ending::Removed(format!("the item {cause}")))?;
+        }
+        if item.keeps_job
+            && let Some(failed) = item.origin_job()
+        {
+            job::conclude::release(state, self.room, &failed, &self.job_id(number))?;
         }
         state.overlay.delete(state.keys.item(self.room, self.number, number));
         self.header.subtract_item_bytes(item.item.len() as u64)?;
@@ -186,20 +207,21 @@ impl Queue {
         if present.head != number {
             return Ok(());
         }
-        // Start the scan just after the group's current first item. All earlier items of the group are deleted, and
-        // starting here skips their tombstones.
-        let waiting = Keys::key_range_from_item_onwards(state.keys.grouped(self.room, self.number, group, number + 1));
+        // Start the scan just after the group's current first item. All earlier items of the group are deleted, unless
+        // they were redriven, and starting here skips their tombstones.
+        let first = present.redriven.unwrap_or(number + 1);
+        let waiting = Keys::key_range_from_item_onwards(state.keys.grouped(self.room, self.number, group, first));
         let next = state.overlay.scan(&waiting.start, &waiting.end).next().transpose()?;
-        let Some((waiting, _)) = next else {
+        let Some((waiting, history)) = next else {
             state.overlay.delete(key);
             return Ok(());
         };
         let head = Keys::parse_trailing_number(&waiting)?;
         state.overlay.delete(waiting.into());
         self.header.decrease_grouped_count()?;
-        state.overlay.put(key, ItemGroup { head }.encode());
+        state.overlay.put(key, ItemGroup { head, redriven: None }.encode());
         let priority = self.item(state, head)?.priority;
-        self.mark_item_ready(state, head, priority, &DeliveryHistory::default())
+        self.mark_item_ready(state, head, priority, &DeliveryHistory::of_grouped_item(history)?)
     }
 
     /// Reads the record of an item. A missing record is reported as damage to the store.

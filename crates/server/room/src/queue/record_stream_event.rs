@@ -102,7 +102,7 @@ fn fail_leases_of_disconnected_client(
     {
         budget.charge_item_to_budget(held.bytes());
         let in_flight = queue.end_lease(state, item, held)?;
-        let failed = FailedDelivery { kind, reason: String::new(), delay_ms: None };
+        let failed = FailedDelivery { kind, reason: String::new(), delay_ms: None, spare: false };
         queue.handle_failed_delivery(state, item, in_flight, failed, revision)?;
         state.endings.leases += 1;
     }

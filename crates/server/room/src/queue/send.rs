@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use conclave_types::{ParticipantName, QueueName, Revision, RoomUid, Timestamp};
 
-use super::{Item, Overflow, Queue, QueueState};
+use super::{DeliveryHistory, Item, Overflow, Queue, QueueState};
 use crate::advance::Budget;
 use crate::command::{EarliestDelivery, ItemOptions};
 use crate::file::attached::attach;
@@ -213,10 +213,12 @@ impl Queue {
             group: options.group,
             dead: None,
             is_tracked: options.keep_result_ms.is_some(),
+            keeps_job: false,
+            origin: None,
             files: attach(state, self.room, sender, options.files)?,
             item,
         };
-        self.place(state, number, record, not_before)
+        self.place(state, number, record, not_before, &DeliveryHistory::default())
     }
 
     /// Drops old items to make space, if the queue's overflow policy allows dropping. Returns true if the queue then

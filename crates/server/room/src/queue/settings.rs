@@ -6,8 +6,12 @@ use conclave_types::limits::{
     DEFAULT_MAX_IN_FLIGHT, DEFAULT_MAX_ITEMS,
 };
 
+use super::inherit::RetryOrigins;
 use crate::TableError;
 use crate::codec::{Reader, Writer};
+
+/// Set in the stored state if the origins of the retry settings follow it. Needs feature level 5.
+const HAS_ORIGINS: u8 = 0x80;
 
 /// State that determines whether a queue accepts sends and delivers items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +43,8 @@ pub struct QueueSettings {
     /// `max_backoff_ms`.
     pub backoff_ms: u64,
     pub max_backoff_ms: u64,
+    /// The origins of the three settings above.
+    pub origins: RetryOrigins,
     /// Time for which a message id is stored to detect duplicates. 0 disables deduplication.
     pub deduplication_window_ms: u64,
     /// Maximum number of items in all states.
@@ -64,6 +70,7 @@ impl Default for QueueSettings {
             max_attempts: DEFAULT_MAX_ATTEMPTS,
             backoff_ms: 0,
             max_backoff_ms: DEFAULT_MAX_BACKOFF_MS,
+            origins: RetryOrigins::default(),
             deduplication_window_ms: DEFAULT_DEDUPLICATION_WINDOW_MS,
             max_items: DEFAULT_MAX_ITEMS,
             max_bytes: 0,
@@ -90,11 +97,18 @@ impl QueueSettings {
     }
 
     pub(crate) fn write(&self, writer: &mut Writer) {
-        writer.u8(match self.state {
+        let state = match self.state {
             QueueState::Active => 1,
             QueueState::Paused => 2,
             QueueState::Closed => 3,
-        });
+        };
+        if self.origins == RetryOrigins::default() {
+            writer.u8(state);
+        } else {
+            for byte in [state | HAS_ORIGINS, self.origins.inherited, self.origins.pinned] {
+                writer.u8(byte);
+            }
+        }
         writer.u8(match self.overflow {
             Overflow::Reject => 1,
             Overflow::DropOldest => 2,
@@ -117,7 +131,12 @@ impl QueueSettings {
     }
 
     pub(crate) fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        let state = match reader.u8()? {
+        let state = reader.u8()?;
+        let origins = match state & HAS_ORIGINS {
+            0 => RetryOrigins::default(),
+            _ => RetryOrigins { inherited: reader.u8()?, pinned: reader.u8()? },
+        };
+        let state = match state & !HAS_ORIGINS {
             1 => QueueState::Active,
             2 => QueueState::Paused,
             3 => QueueState::Closed,
@@ -131,6 +150,7 @@ impl QueueSettings {
         Ok(QueueSettings {
             state,
             overflow,
+            origins,
             lease_ms: reader.varint()?,
             max_attempts: reader.u32()?,
             backoff_ms: reader.varint()?,

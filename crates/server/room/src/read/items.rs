@@ -15,7 +15,6 @@ use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueNumber};
 use crate::queue::consumer::ConsumerRecord;
 use crate::queue::item::DelayedUntil;
-use crate::queue::lease::delivered;
 use crate::queue::pack::{Bodies, Pack};
 use crate::queue::packed::{lowest_possible_pack_start, packs_that_may_have_leases, scan_packs_from_item_number};
 use crate::queue::{DeliveryHistory, InFlightRecord, Item, QueueHeader};
@@ -48,6 +47,10 @@ pub struct ItemView {
     pub expires: Option<Timestamp>,
     /// Deliveries so far.
     pub attempts: u32,
+    /// Number of those that do not count as attempts.
+    pub uncounted: u32,
+    /// The room from which the item was copied.
+    pub origin: Option<RoomUid>,
     /// Time at which a delayed item becomes ready.
     pub due: Option<Timestamp>,
     /// Consumer and lease deadline of an in-flight item.
@@ -356,21 +359,16 @@ impl Iterator for Merged<'_> {
 }
 
 fn view(number: u64, place: ItemStatus, item: Item, key: &[u8], value: Bytes) -> Result<ItemView, TableError> {
-    let (mut attempts, mut due, mut held) = (0, None, None);
-    match place {
-        ItemStatus::Ready => attempts = DeliveryHistory::decode(value)?.attempts,
-        ItemStatus::Delayed => {
-            attempts = DeliveryHistory::decode(value)?.attempts;
-            due = Some(Keys::parse_time_and_item(key)?.0);
-        }
+    let (history, due, held) = match place {
+        ItemStatus::Ready => (DeliveryHistory::decode(value)?, None, None),
+        ItemStatus::Delayed => (DeliveryHistory::decode(value)?, Some(Keys::parse_time_and_item(key)?.0), None),
         ItemStatus::InFlight => {
             let in_flight = InFlightRecord::decode(value)?;
-            attempts = in_flight.attempt();
-            held = Some((in_flight.consumer, in_flight.deadline));
+            (in_flight.history, None, Some((in_flight.consumer, in_flight.deadline)))
         }
-        ItemStatus::Grouped => {}
-    }
-    let Item { sender, send_time, revision, priority, expires, group, dead, item, .. } = item;
+        ItemStatus::Grouped => (DeliveryHistory::of_grouped_item(value)?, None, None),
+    };
+    let Item { sender, send_time, revision, priority, expires, group, dead, origin, item, .. } = item;
     Ok(ItemView {
         number,
         place,
@@ -381,7 +379,9 @@ fn view(number: u64, place: ItemStatus, item: Item, key: &[u8], value: Bytes) ->
         priority,
         group,
         expires,
-        attempts,
+        attempts: history.attempts,
+        uncounted: history.released,
+        origin,
         due,
         held,
         dead,
@@ -424,7 +424,7 @@ pub fn held(
             }
             if let Some(item) = standing.item(reads, &keys, id)? {
                 bytes += item.item.len();
-                held.push(delivered(standing.number, item, in_flight.attempt(), in_flight.deadline));
+                held.push(in_flight.delivered(standing.number, item));
             }
         }
     }

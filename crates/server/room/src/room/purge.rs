@@ -147,6 +147,10 @@ fn timers_referenced_by_record(
         let due = Due::Job(room, keys.parse_job(key)?.0);
         return Ok(Vec::from_iter(Job::decode(value)?.expire_time.map(|at| (at, due))));
     }
+    if tag == Tag::JobWait as u8 {
+        let (job, name) = keys.parse_job(key)?;
+        return Ok(Vec::from_iter(crate::Step::decode(value)?.deadline().map(|at| (at, Due::Wait(room, job, name)))));
+    }
     if tag == Tag::Stream as u8 {
         let due = Due::Stream(room, keys.parse_stream(key)?);
         return Ok(Vec::from_iter(Stream::decode(value)?.timer.map(|at| (at, due))));

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use conclave_types::{JobAttempt, RoomUid, StreamPath};
 
-use super::{Piece, Stream, deleted, shift};
+use super::{Piece, Stream, deleted, shift, with_job};
 use crate::output::Output;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
@@ -47,7 +47,7 @@ impl Apply for AppendToStream {
                 Stream { content_type, content: revision, start, end: start, create_time, ..Stream::default() }
             }
         };
-        if restart && stream.end > stream.start {
+        if restart && stream.end > stream.start && !with_job::is_kept_for(state, room, &stream, writer.as_ref())? {
             stream.discard_pieces(state, room);
             // One offset is skipped, so that a reader at the former end also lies before the new start.
             stream = Stream { content: revision, start: stream.end + 1, end: stream.end + 1, shift: None, ..stream };

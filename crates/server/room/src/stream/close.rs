@@ -5,7 +5,7 @@ use conclave_types::{JobAttempt, RoomUid, StreamPath};
 use super::Stream;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{Conclusion, Outcome, OutputRefusal, TableError};
+use crate::{Conclusion, Outcome, OutputRefusal};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CloseStream {
@@ -31,33 +31,10 @@ impl Apply for CloseStream {
             Some(_) => return Err(OutputRefusal::StreamClosed.into()),
             None => {
                 stream.leave_job(state, room, &path)?;
-                conclude(state, room, &path, stream, conclusion);
+                stream.conclude(state, room, &path, conclusion);
                 state.next_revision(room)?
             }
         };
         Ok(Outcome::RoomUpdated { revision })
     }
-}
-
-/// Ends a stream whose job has ended. An attempt that has failed may have left only a part of the data.
-pub(crate) fn end_with_job(
-    state: &mut State<'_>,
-    room: RoomUid,
-    path: &StreamPath,
-    of_job: &Conclusion,
-    acked_attempt: Option<u32>,
-) -> Result<(), TableError> {
-    let Some(stream) = Stream::find(state, room, path)? else { return Ok(()) };
-    let conclusion = match of_job {
-        Conclusion::Complete if stream.writer.as_ref().map(|writer| writer.number) != acked_attempt => {
-            Conclusion::Failed("only a failed attempt of the job has written the stream".into())
-        }
-        other => other.for_streams(),
-    };
-    conclude(state, room, path, stream, conclusion);
-    Ok(())
-}
-
-fn conclude(state: &mut State<'_>, room: RoomUid, path: &StreamPath, stream: Stream, conclusion: Conclusion) {
-    Stream { conclusion: Some(conclusion), update_time: state.clock(), ..stream }.store(state, room, path);
 }

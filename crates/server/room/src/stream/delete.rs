@@ -41,7 +41,7 @@ pub(crate) fn expire(
     let Some(mut stream) = Stream::find(state, room, path)? else {
         return deleted::forget(state, room, path).map(drop);
     };
-    if stream.expire_time().is_some_and(|time| time <= state.clock()) {
+    if stream.expire_time(state).is_some_and(|time| time <= state.clock()) {
         return delete(state, room, path, stream).map(drop);
     }
     stream.cancel_timer(state, room, path);

@@ -28,6 +28,11 @@ pub(crate) fn stream(
             _ => stream.conclusion = Some(Conclusion::Failed(String::new()).for_streams()),
         }
     }
+    if let Some(job) = stream.failed_with_job()
+        && Job::find(state, room, job)?.is_some_and(|job| job.flow.dead_letter.is_some())
+    {
+        stream.join_job(state, room, path)?;
+    }
     Output::Streams.resize(state, room, 0, stream.size())?;
     stream.store(state, room, path);
     Ok(())

@@ -19,6 +19,7 @@ fn history() -> impl Strategy<Value = Vec<Operation>> {
         2 => (1..4u32).prop_map(lease),
         2 => state_operation(),
         5 => super::output::output_operation(),
+        5 => super::waits::wait_operation(),
         1 => document_operation(),
         1 => Just(post("hello")),
     ];
@@ -58,7 +59,8 @@ fn comparable(shard: &Shard) -> Vec<Archived> {
         if let Archived::Item(_, item) = record {
             item.place = ItemStatus::Ready;
             item.held = None;
-            item.due = item.due.filter(|due| due.0 > shard.now);
+            // In a copy, a redriven item goes before the delayed head of its group.
+            item.due = item.due.filter(|due| due.0 > shard.now && item.group.is_none());
         }
         if let Archived::Stream(_, stream) = record {
             (stream.content, stream.timer, stream.shift) = Default::default();

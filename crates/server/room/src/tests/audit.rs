@@ -144,6 +144,7 @@ fn audit_timers(seen: &Seen, keys: &Keys, due_from: Timestamp) {
         match due {
             Due::Request(ids) => requests += Keys::split_request_ids(&ids).unwrap().len(),
             Due::Pieces(..) => {}
+            Due::FollowUp(room, _) | Due::Wait(room, ..) => assert!(seen.rooms.contains(&room)),
             Due::Purge(room) | Due::Job(room, _) | Due::Stream(room, _) => assert!(seen.rooms.contains(&room)),
             _ => assert!(owned.contains(&(*deadline, key.clone())), "a due entry without an owner: {due:?}"),
         }
@@ -186,7 +187,8 @@ fn audit_queues(seen: &Seen, room: RoomUid, header: &RoomHeader) {
     assert_eq!(header.live_queues as usize, count(QueueStatus::Counted));
     assert_eq!(header.deleted_queues as usize, count(QueueStatus::Deleted));
     for queue in headers {
-        let before = queue.last_item - queue.totals.sent;
+        // A redriven item is sent again without a new number.
+        let before = queue.last_item.saturating_sub(queue.totals.sent);
         assert!(before <= header.last_item, "{} begins with an item that no queue before it had", queue.name);
         assert!(queue.revision <= queue.changed && queue.changed <= header.revision, "revisions of {}", queue.name);
     }

@@ -11,17 +11,17 @@ use crate::keys::{Keys, Tag};
 use crate::operation::{AppendToStream, CancelJob, CloseStream, DeleteStream, UpdateJob};
 use crate::read::{self, StreamView};
 use crate::stream::deleted::KEPT_MS;
-use crate::{Conclusion, ItemOptions, Job, Operation, Outcome, Stream};
+use crate::{Conclusion, ItemOptions, Job, Operation, Outcome, StepChange, Stream};
 
-fn id(item: u64) -> JobId {
+pub(super) fn id(item: u64) -> JobId {
     JobId { queue: queue(), item }
 }
 
-fn attempt(item: u64, number: u32) -> JobAttempt {
+pub(super) fn attempt(item: u64, number: u32) -> JobAttempt {
     JobAttempt { job: id(item), number }
 }
 
-fn submit() -> Operation {
+pub(super) fn submit() -> Operation {
     send_with_same_options(&["body"], || ItemOptions {
         keep_result_ms: Some(MINUTE),
         ttl_ms: Some(MINUTE),
@@ -34,12 +34,12 @@ pub(super) fn append(path: &str, data: &'static str, writer: Option<JobAttempt>)
     AppendToStream { room: ROOM, path, content_type, data, writer, restart: false, if_end: None, ttl_ms: None }
 }
 
-fn store(attempt: JobAttempt, step: &str) -> Operation {
-    UpdateJob { room: ROOM, attempt, progress: Some("half".into()), result: Some("42".into()), step: step.into() }
-        .into()
+pub(super) fn store(attempt: JobAttempt, step: &str) -> Operation {
+    let (progress, result) = (Some("half".into()), Some("42".into()));
+    UpdateJob { room: ROOM, attempt, progress, result, step: step.into(), change: StepChange::default() }.into()
 }
 
-fn cancel_job(item: u64, forget: bool) -> Operation {
+pub(super) fn cancel_job(item: u64, forget: bool) -> Operation {
     CancelJob { room: ROOM, job: id(item), if_sender: None, forget }.into()
 }
 
@@ -78,6 +78,7 @@ proptest! {
     fn records_agree_and_leave_nothing_behind(
         steps in prop::collection::vec((prop_oneof![
             6 => output_operation(),
+            4 => super::waits::wait_operation(),
             3 => queue_operation_strategy(),
             1 => Just(send(&["a", "b", "c"])),
             1 => (1..4u32).prop_map(advance),
@@ -90,7 +91,14 @@ proptest! {
             shard.run(operation);
             audit(&shard.tables);
         }
-        shard.entry(if is_deleted { vec![delete_room().into()] } else { (1..5).map(|item| cancel_job(item, false).into()).collect() });
+        if is_deleted {
+            shard.run(delete_room());
+        }
+        // Dead letters keep the records of their jobs.
+        for queue in read::list_queues(&shard.tables, SHARD, ROOM, None, 99).unwrap() {
+            let cancel = |item| CancelJob { room: ROOM, job: JobId { queue: queue.name.clone(), item }, if_sender: None, forget: false };
+            shard.entry((1..400).map(|item| Operation::from(cancel(item)).into()).collect());
+        }
         for _ in 0..4 {
             shard.advance();
             prop_assert!(!is_deleted || shard.next_due().is_none());
@@ -132,8 +140,8 @@ fn step_outlasts_its_attempt_but_a_result_does_not() {
     let mut shard = Shard::with_room();
     let first = [submit(), lease(1), store(attempt(1, 1), "step"), store(attempt(1, 1), ""), nack(&[(1, 1)], None)];
     shard.entry(first.into_iter().chain([lease(1), ack(&[(1, 2)])]).map(Into::into).collect());
-    let results = ["step", ""].map(|step| read::job_result(&shard.tables, SHARD, ROOM, &id(1), step).unwrap());
-    assert_eq!(results, [Some("42".into()), None]);
+    assert_eq!(read::job_step(&shard.tables, SHARD, (ROOM, &id(1)), "step").unwrap().unwrap().value, "42");
+    assert_eq!(read::job_result(&shard.tables, SHARD, ROOM, &id(1)).unwrap(), None);
 }
 
 #[test]

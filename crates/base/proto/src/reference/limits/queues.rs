@@ -73,6 +73,8 @@ pub(super) fn items() -> Vec<Limit> {
 
 pub(super) fn jobs_and_streams() -> Vec<Limit> {
     let size = |what, constant, most: usize| limit(what, constant, to(bytes(most as u64)));
+    let number =
+        |what, constant, most: u32| limit(what, constant, to(count(most.into()))).refused(ErrorReason::RecordLimit);
     vec![
         size("result of a job or of a step", "MAX_RESULT_BYTES", MAX_RESULT_BYTES),
         size("progress of a job", "MAX_PROGRESS_BYTES", MAX_PROGRESS_BYTES),
@@ -82,6 +84,14 @@ pub(super) fn jobs_and_streams() -> Vec<Limit> {
             .refused(ErrorReason::FieldInvalid),
         limit("open streams of a job", "MAX_JOB_STREAMS", to(count(MAX_JOB_STREAMS as u64)))
             .refused(ErrorReason::RecordLimit),
+        number("open waits and children of a job", "MAX_OPEN_WAITS", MAX_OPEN_WAITS),
+        number("waits and children in a job's life", "MAX_WAITS", MAX_WAITS),
+        number("ancestors of a job", "MAX_CHILD_DEPTH", MAX_CHILD_DEPTH),
+        number("signals that a job has not waited for yet, with 256 KiB in all", "MAX_KEPT_SIGNALS", MAX_KEPT_SIGNALS),
+        limit("spared failures of an item", "MAX_SPARED_ATTEMPTS", to(count(MAX_SPARED_ATTEMPTS.into())))
+            .then("further ones count as attempts"),
+        limit("default `keep_result` of a child", "CHILD_KEEP_RESULT_MS", time(CHILD_KEEP_RESULT_MS))
+            .then("only its parent keeps the result"),
         limit("streams of a room, and its jobs, each", "MAX_ROOM_OUTPUT_BYTES", to(bytes(MAX_ROOM_OUTPUT_BYTES)))
             .refused(ErrorReason::RecordLimit),
     ]

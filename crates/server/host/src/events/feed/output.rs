@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_proto::events::EventBatch;
 use conclave_proto::v1::{self, event};
-use conclave_room::OutputRefusal;
 use conclave_room::read::{self, StreamView};
+use conclave_room::{OutputRefusal, Stream};
 use conclave_room_wire::output::{refused, stream_state};
 use conclave_types::{JobId, Revision, StreamPath};
 use tokio::sync::Notify;
@@ -32,6 +32,14 @@ pub enum IfMissing {
     Fail,
     Wait,
     WaitFor(JobId),
+}
+
+impl Follow {
+    /// True if the reader has named a job, and the path has the stream of another one.
+    fn is_of_another_job(&self, stream: &Stream) -> bool {
+        let IfMissing::WaitFor(job) = &self.if_missing else { return false };
+        stream.writer.as_ref().is_some_and(|writer| writer.job != *job)
+    }
 }
 
 impl IfMissing {
@@ -132,7 +140,8 @@ impl Source {
         let jobs = Jobs { tables, shard, room };
         match self {
             Source::Stream(reader) => {
-                match StreamView::open(tables, shard, room, &reader.follow.path).map_err(broken)? {
+                let found = StreamView::open(tables, shard, room, &reader.follow.path).map_err(broken)?;
+                match found.filter(|view| !reader.follow.is_of_another_job(&view.stream)) {
                     Some(view) => reader.read(&view, revision),
                     None => reader.wait(&jobs),
                 }

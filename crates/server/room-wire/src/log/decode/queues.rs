@@ -46,7 +46,7 @@ impl Decoder<'_> {
 
     pub(super) fn nack_deliveries(&mut self, body: &[u8]) -> Decoded<Operation> {
         let (mut room, mut queue, mut deliveries) = (RoomUidFields::default(), "", Vec::with_capacity(1));
-        let (mut delay_ms, mut reject, mut release, mut reason) = (None, false, false, "");
+        let (mut delay_ms, mut reject, mut release, mut spare, mut reason) = (None, false, false, false, "");
         for field in Fields::of(body) {
             match field? {
                 (1, value) => room.slot = value.uint()?,
@@ -57,11 +57,21 @@ impl Decoder<'_> {
                 (6, value) => reject = value.flag()?,
                 (7, value) => reason = value.text()?,
                 (8, value) => release = value.flag()?,
+                (9, value) => spare = value.flag()?,
                 (number, _) => return Err(unknown("NackDeliveriesOperation", number)),
             }
         }
         let (room, queue, reason) = (room.uid()?, self.queue(queue)?, reason.to_owned());
-        Ok(Operation::NackDeliveries(NackDeliveries { room, queue, deliveries, delay_ms, reject, release, reason }))
+        Ok(Operation::NackDeliveries(NackDeliveries {
+            room,
+            queue,
+            deliveries,
+            delay_ms,
+            reject,
+            release,
+            spare,
+            reason,
+        }))
     }
 
     pub(super) fn extend_leases(&mut self, body: &[u8]) -> Decoded<Operation> {

@@ -31,6 +31,7 @@ pub(super) fn operation(out: &mut Vec<u8>, operation: &Operation, expected: usiz
             delay_ms,
             reject,
             release,
+            spare,
             reason,
         }) => {
             nested(out, 23, expected, |out| {
@@ -41,6 +42,7 @@ pub(super) fn operation(out: &mut Vec<u8>, operation: &Operation, expected: usiz
                 flag(out, 6, *reject);
                 bytes(out, 7, reason.as_bytes());
                 flag(out, 8, *release);
+                flag(out, 9, *spare);
             });
         }
         Operation::ExtendLeases(ExtendLeases { room: uid, queue, deliveries, lease_ms }) => {

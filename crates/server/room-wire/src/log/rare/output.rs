@@ -1,6 +1,7 @@
 //! Encodes the operations on streams and jobs.
 
 use conclave_proto::internal::v1 as wire;
+use conclave_room::StepChange;
 use conclave_room::operation::{AppendToStream, CancelJob, CloseStream, DeleteStream, UpdateJob};
 
 use super::Rare;
@@ -77,6 +78,10 @@ impl Rare for UpdateJob {
     type Message = wire::UpdateJobOperation;
 
     fn to_message(&self) -> Self::Message {
+        let (failed, nested, forget) = match self.change {
+            StepChange::Store { has_failed, is_nested } => (has_failed, is_nested, false),
+            StepChange::ForgetFailure => (false, false, true),
+        };
         Self::Message {
             slot: self.room.slot.0.into(),
             room: self.room.number.0,
@@ -84,6 +89,9 @@ impl Rare for UpdateJob {
             progress: self.progress.clone(),
             result: self.result.clone(),
             step: self.step.clone(),
+            failed,
+            nested,
+            forget,
         }
     }
 
@@ -94,6 +102,10 @@ impl Rare for UpdateJob {
             progress: message.progress,
             result: message.result,
             step: message.step,
+            change: match message.forget {
+                true => StepChange::ForgetFailure,
+                false => StepChange::Store { has_failed: message.failed, is_nested: message.nested },
+            },
         })
     }
 }

@@ -220,7 +220,16 @@ fn any_queue_maintenance_operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
         (uid(), queue(), deliveries(), any::<Option<u64>>(), any::<(bool, bool)>(), "[a-zä]{0,9}").prop_map(
             |(room, queue, deliveries, delay_ms, (reject, release), reason)| Operation::NackDeliveries(
-                NackDeliveries { room, queue, deliveries, delay_ms, reject, release, reason }
+                NackDeliveries {
+                    room,
+                    queue,
+                    deliveries,
+                    delay_ms,
+                    reject,
+                    release,
+                    spare: !release && !reject,
+                    reason
+                }
             )
         ),
         (uid(), queue(), deliveries(), any::<u64>()).prop_map(|(room, queue, deliveries, lease_ms)| {
@@ -240,6 +249,11 @@ fn any_queue_maintenance_operation() -> impl Strategy<Value = Operation> {
         (uid(), queue(), any::<bool>(), settings()).prop_map(|(room, queue, create, settings)| {
             let how = if create { Configure::Create } else { Configure::Update };
             Operation::ConfigureQueue(ConfigureQueue { room, queue, how, settings })
+        }),
+        (uid(), queue(), any::<(Option<u32>, Option<u64>, Option<u64>)>()).prop_map(|(room, queue, values)| {
+            let (max_attempts, backoff_ms, max_backoff_ms) = values;
+            let retries = conclave_room::Retries { max_attempts, backoff_ms, max_backoff_ms };
+            Operation::InheritRetries(conclave_room::operation::InheritRetries { room, queue, retries })
         }),
         (uid(), queue()).prop_map(|(room, queue)| Operation::DeleteQueue(DeleteQueue { room, queue })),
         (uid(), queue(), vec(any::<u64>(), 0..9))

@@ -1,6 +1,5 @@
 //! Checks that the records and indexes of one queue are consistent with each other.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
@@ -33,8 +32,8 @@ pub(super) struct QueueRecords {
     delayed_until: BTreeMap<u64, Timestamp>,
     /// Storage keys of the items that wait for an earlier item of their group, by item number.
     grouped: BTreeMap<u64, Vec<u8>>,
-    /// Maps the storage key of each item group to the number of the group's first item.
-    groups: BTreeMap<Vec<u8>, u64>,
+    /// Maps the storage key of each item group to its record.
+    groups: BTreeMap<Vec<u8>, ItemGroup>,
     acked: BTreeMap<u64, AckedBlock>,
     consumers: BTreeMap<String, ConsumerRecord>,
     expiries: BTreeMap<u64, Timestamp>,
@@ -78,10 +77,10 @@ impl QueueRecords {
         } else if tag == Tag::DelayedUntil as u8 {
             add(&mut self.delayed_until, item(), DelayedUntil::decode(value).unwrap().0);
         } else if tag == Tag::Grouped as u8 {
-            assert!(value.is_empty());
+            assert_eq!(DeliveryHistory::of_grouped_item(value.clone()).unwrap().encode_for_grouped_item(), value);
             add(&mut self.grouped, item(), key.to_vec());
         } else if tag == Tag::ItemGroup as u8 {
-            add(&mut self.groups, key.to_vec(), ItemGroup::decode(value).unwrap().head);
+            add(&mut self.groups, key.to_vec(), ItemGroup::decode(value).unwrap());
         } else if tag == Tag::Acked as u8 {
             add(&mut self.acked, item(), AckedBlock::decode(value).unwrap());
         } else if tag == Tag::Consumer as u8 {
@@ -164,8 +163,8 @@ impl QueueRecords {
             self.ready.values().map(|(_, history)| history).chain(self.delayed.values().map(|(_, history)| history));
         for history in waiting.chain(self.in_flight.values().map(|in_flight| &in_flight.history)) {
             let attempts = history.failures.len() - history.count_crashes_with_several_items();
-            assert!(history.failures.len() <= MAX_FAILURES && attempts <= history.tries() as usize);
-            assert!(history.released <= history.attempts);
+            assert!(history.failures.len() <= MAX_FAILURES && attempts <= (history.tries() + history.spared) as usize);
+            assert!(history.spared <= history.released && history.released <= history.attempts);
             assert!(history.failures.is_sorted_by(|a, b| a.attempt < b.attempt && a.time <= b.time));
             assert!(history.failures.iter().all(|failure| failure.attempt <= history.attempts));
         }
@@ -184,23 +183,22 @@ impl QueueRecords {
         );
     }
 
-    /// Checks that each item group's record names the group's oldest item, and that all later items of the group are
-    /// stored as waiting.
+    /// Checks that each item group has one head, and that the search for the next one finds all other items.
     fn audit_groups(&self, keys: &Keys, (room, queue): (RoomUid, QueueNumber)) {
-        let (mut heads, mut behind) = (BTreeMap::new(), BTreeMap::new());
+        let (mut heads, mut behind) = (BTreeSet::new(), BTreeMap::new());
         for (number, item) in &self.items {
             let Some(group) = &item.group else { continue };
             assert_eq!(item.dead, None, "a dead letter waits for nobody");
-            match heads.entry(keys.item_group_key(room, queue, group)) {
-                Entry::Vacant(first) => {
-                    first.insert(*number);
-                }
-                Entry::Occupied(_) => {
-                    behind.insert(*number, keys.grouped(room, queue, group, *number));
-                }
+            let key = keys.item_group_key(room, queue, group);
+            let ItemGroup { head, redriven } = self.groups[&key];
+            if *number == head {
+                heads.insert(key);
+            } else {
+                assert!(*number >= redriven.unwrap_or(head), "item {number} is before the search in its group");
+                behind.insert(*number, keys.grouped(room, queue, group, *number));
             }
         }
-        assert_eq!((&heads, &behind), (&self.groups, &self.grouped));
+        assert_eq!((heads, &behind), (self.groups.keys().cloned().collect(), &self.grouped));
     }
 
     fn audit_header_counters(&self, header: &QueueHeader) {
@@ -241,7 +239,7 @@ impl QueueRecords {
         let totals = header.totals;
         let gone = totals.acked + totals.dead + totals.expired + totals.dropped + totals.removed;
         assert_eq!(totals.sent, self.items.len() as u64 + gone, "each item is there or went some way: {totals:?}");
-        assert!(totals.sent <= header.last_item);
+        assert!(self.items.len() as u64 + totals.acked <= header.last_item, "only a dead letter has its number twice");
         // The other deliveries were released or cancelled. The model of a queue checks the exact numbers.
         assert!(totals.delivered >= totals.acked + totals.failed + header.leased, "no delivery ends twice: {totals:?}");
     }

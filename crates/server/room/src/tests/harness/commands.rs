@@ -154,6 +154,7 @@ pub fn nack(of: &[(u64, u32)], delay_ms: Option<u64>) -> Operation {
         delay_ms,
         reject: false,
         release: false,
+        spare: false,
         reason,
     })
 }
@@ -167,6 +168,7 @@ pub fn reject(of: &[(u64, u32)]) -> Operation {
         delay_ms: None,
         reject: true,
         release: false,
+        spare: false,
         reason,
     })
 }
@@ -182,6 +184,7 @@ pub fn release(of: &[(u64, u32)], delay_ms: Option<u64>) -> Operation {
         delay_ms,
         reject: false,
         release: true,
+        spare: false,
         reason,
     })
 }

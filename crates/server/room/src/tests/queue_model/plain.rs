@@ -428,12 +428,18 @@ impl Model {
                 None => moved += 1,
             }
             let kept_to = target.expiry_time(now, None);
+            let returning =
+                item.dead.as_ref().filter(|dead| dead.queue.as_str() == name).map(|dead| (dead.item, dead.attempts));
             let (group, expires) = match item.dead {
                 Some(dead) => (dead.group, kept_to),
                 None => (item.group, item.expires.into_iter().chain(kept_to).min()),
             };
             let (place, failures) = (Place::Ready, Vec::new());
-            target.add(Item { group, expires, dead: None, place, attempts: 0, released: 0, failures, ..item });
+            let item = Item { group, expires, dead: None, place, attempts: 0, released: 0, failures, ..item };
+            match returning {
+                Some((number, attempts)) => target.add_as(number, Item { attempts, released: attempts, ..item }),
+                None => target.add(item),
+            }
             queues.insert(name, target);
             queues.get_mut(from).unwrap().remove(number);
         }

@@ -192,8 +192,8 @@ fn redrive_returns_dead_letters_to_their_original_queues() {
         shard.run(on(name, ack(&[(2, 1)])));
         let back = leased(shard.run(on(name, lease(9)))).remove(0);
         assert_eq!((&back.item[..], back.priority, back.group.as_deref()), (&b"a"[..], 6, Some(&b"g"[..])));
-        assert_eq!((back.delivery.item, back.delivery.attempt, back.dead), (3, 1, None));
-        shard.run(on(name, reject(&[(3, 1)])));
+        assert_eq!((back.delivery.item, back.delivery.attempt, back.dead), (1, 2, None));
+        shard.run(on(name, reject(&[(1, 2)])));
     }
     assert_eq!(shard.places("graves"), (3, 0, 0, 0), "it can die once more");
     audit(&shard.tables);
@@ -209,7 +209,7 @@ fn redrive_skips_items_that_are_not_dead_letters() {
     let before = shard.revision();
     assert_eq!(shard.run(on("jobs.dead", move_items(None, 1))), moved(1, 6, before + 1));
     assert_eq!(shard.run(on("jobs.dead", move_items(None, 9))), moved(1, 5, before + 2));
-    assert_eq!(ids(&shard.lease(9)), [(3, 1), (4, 1)]);
+    assert_eq!(ids(&shard.lease(9)), [(1, 2), (2, 2)]);
     assert_eq!(shard.run(on("jobs.dead", move_items(None, 9))), moved(0, 5, before + 3));
     audit(&shard.tables);
 }

@@ -99,6 +99,7 @@ impl Item {
         };
         assert_eq!((view.number, view.place, view.due, &view.held), (number, place, due, &held));
         assert_eq!((&view.item, view.priority, view.attempts), (&self.body, self.priority, self.attempts));
+        assert_eq!(view.uncounted, self.released);
         assert_eq!((&view.group, view.expires, &view.dead), (&self.group, self.expires.map(Timestamp), &self.dead));
     }
 }
@@ -215,10 +216,10 @@ impl Queue {
         ttl_ms.into_iter().chain(self.settings.retention_ms).min().map(|lives| from + lives)
     }
 
-    /// Makes the first item of each item group ready for delivery, if that item is still marked as waiting for earlier
-    /// items of its group.
+    /// Makes the first item of each item group ready for delivery, if all items of that group are waiting in it.
     pub fn make_first_item_of_each_group_ready(&mut self) {
-        let mut seen = BTreeSet::new();
+        let heads = self.items.values().filter(|item| item.place != Place::WaitingInGroup);
+        let mut seen: BTreeSet<Bytes> = heads.filter_map(|item| item.group.clone()).collect();
         for item in self.items.values_mut() {
             if let Some(group) = &item.group
                 && seen.insert(group.clone())
@@ -275,13 +276,17 @@ impl Queue {
         self.messages.retain(|_, message| *message != (number, known_until));
     }
 
-    pub fn add(&mut self, mut item: Item) {
+    pub fn add(&mut self, item: Item) {
+        self.last += 1;
+        self.add_as(self.last, item);
+    }
+
+    pub fn add_as(&mut self, number: u64, mut item: Item) {
         if item.group.is_some() && self.items.values().any(|other| other.group == item.group) {
             item.place = Place::WaitingInGroup;
         }
-        self.last += 1;
         self.totals.sent += 1;
-        self.items.insert(self.last, item);
+        self.items.insert(number, item);
     }
 
     /// Drops items so that `more` new items fit, and returns the dropped bodies. Returns `None` if the new items cannot
