@@ -6,7 +6,7 @@ import { after, describe, test } from "node:test";
 import { build } from "esbuild";
 import { chromium } from "playwright-core";
 
-import { checks } from "./checks.mjs";
+import { checks, onlyInNode } from "./checks.mjs";
 import { newName } from "./checks/support.mjs";
 import { rig } from "./rig.mjs";
 
@@ -37,7 +37,7 @@ describe("in Chromium", () => {
     after(() => browser.close());
 
     describe("checks", { concurrency: 4 }, () => {
-        for (const name of Object.keys(checks)) {
+        for (const name of Object.keys(checks).filter((name) => !onlyInNode.has(name))) {
             test(name, { timeout: 90_000 }, () => page.evaluate((name) => window.runCheck(name), name));
         }
     });

@@ -4,6 +4,7 @@ import { connect } from "conclave-client";
 
 import files from "./checks/files.mjs";
 import jobs from "./checks/jobs.mjs";
+import limits from "./checks/limits.mjs";
 import live from "./checks/live.mjs";
 import outages from "./checks/outages.mjs";
 import queues from "./checks/queues.mjs";
@@ -20,12 +21,16 @@ export const checks = {
     ...queues,
     ...jobs,
     ...waits,
+    ...limits,
     ...state,
     ...live,
     ...files,
     ...sql,
     ...raw,
 };
+
+/** Only Node runs these, because their logic is the same in a browser. The first check of waits runs in both. */
+export const onlyInNode = new Set([...Object.keys(waits).slice(1), ...Object.keys(limits)]);
 
 /** Runs a check in a new room. `room` is connected through a relay that `line` controls, and `other` directly. */
 export async function runCheck(name, rig) {

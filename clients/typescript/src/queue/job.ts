@@ -97,6 +97,8 @@ export class LeasedJob<T> implements Job<T> {
     #parking?: Promise<void>;
     /** Settles after the newest progress is stored. It never rejects. */
     #reported?: Promise<void>;
+    /** Number of reports of progress that are in flight or wait for that. */
+    #reports = 0;
     #unreported?: { progress: Value; stored: Promise<void> };
 
     constructor(
@@ -192,9 +194,11 @@ export class LeasedJob<T> implements Job<T> {
             await this.#reported;
             this.#unreported = undefined;
             const request = { name: this.resource, attempt: this.attempt, progress: next.progress };
-            await this.call(() => this.raw.updateJob(request));
+            await this.call(() => this.raw.updateJob(request)).finally(() => this.#reports--);
         };
-        const next: { progress: Value; stored: Promise<void> } = { progress, stored: this.awaited(store()) };
+        // A handler that overlaps its reports does not await them, and must not hold its own results back for ever.
+        const stored = this.#reports++ > 0 ? store() : this.awaited(store());
+        const next: { progress: Value; stored: Promise<void> } = { progress, stored };
         this.#unreported = next;
         this.#reported = next.stored.catch(ignore);
         return next.stored;

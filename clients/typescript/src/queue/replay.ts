@@ -12,7 +12,7 @@ import { inScope } from "./scope.js";
 /** Time for which later results wait for the handler to reach a stored step. After that, the handler has changed. */
 const EXPECT_STEP_MS = 250;
 /** Time for which results wait for calls that the handler may be awaiting. Endless calls must not starve them. */
-const EXPECT_CALLS_MS = 2000;
+const EXPECT_CALLS_MS = 30_000;
 /** Time for which work outside steps can keep a job from parking, and the interval at which that is checked. */
 const ACTIVITY_MS = 30_000;
 const ACTIVITY_CHECK_MS = 10;

@@ -1,4 +1,4 @@
-import { ConditionFailed, FieldInvalid, RecordLimit, Reject, StreamClosed, StreamFailed } from "conclave-client";
+import { ConditionFailed, FieldInvalid, Reject, StreamClosed, StreamFailed } from "conclave-client";
 import { JobCancelled, JobFailed, JobNotFound, JobTimedOut } from "conclave-client";
 
 import { all, equal, fails, gate, next, range, start, until } from "./support.mjs";
@@ -90,19 +90,6 @@ export default {
         equal([queue, jobId, reason, attempts, failures[0].reason], ["jobs", handle.id, "rejected", 1, "no mail"]);
         await raw.redriveItems({ parent: `${parent}/queues/jobs.dead` });
         equal([await handle.result(), keys.length], [[keys[0], 1], 1]);
-    },
-
-    async "the cluster's limits on signals and children end a job, or reach the sender"({ room }) {
-        const handle = await start(room, async (job) => {
-            const group = job.data === "grouped" ? "a" : undefined;
-            return (await job.spawn("deeper", "jobs", 1, { group })).result();
-        });
-        await fails(handle.result(), JobFailed);
-        equal((await all(room.queue("jobs").jobs())).length < 20, true);
-        await fails((await room.queue("jobs").submit("grouped", { group: "a" })).result(), JobFailed, /group/);
-        const idle = await room.queue("unserved").submit(1);
-        await Promise.all(range(100).map((n) => idle.signal("word", n)));
-        await fails(idle.signal("word"), RecordLimit);
     },
 
     async "a pool's settings are changed one by one, listed and removed"({ client, room }) {
