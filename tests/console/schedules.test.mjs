@@ -9,15 +9,20 @@ await bela.room("checkout");
 const page = await ada.open("rooms/checkout/schedules");
 const stored = async (id) => (await ada.raw.getSchedule({ name: `rooms/checkout/schedules/${id}` })).schedule;
 
-test("a schedule is created and run, beside that of another person", async () => {
+test("a schedule is created and run once by a double click, beside that of another person", async () => {
     await shop.loseLeader("checkout");
     await runShownCode(page, bela, "schedules");
     await press(page, "New schedule");
     await submit(page, "Save", { Name: "digest", Queue: "emails", Expression: "0 9 29 2 *", Body: MARKUP });
     await press(page, "Run now");
     await see(page, "Every 1 h", MARKUP, "-02-29 09:00:00", "Sent by hand");
+    // The second click of a slow double click comes after the write has ended.
+    await page.getByRole("button", { name: "Run now", disabled: false }).hover();
+    await page.mouse.down({ clickCount: 2 });
+    await page.mouse.up({ clickCount: 2 });
     assert.match(await bela.sh("conclave room queue peek checkout emails"), /<img src/);
     await look(page, "schedules");
+    assert.equal((await ada.raw.getQueue({ name: "rooms/checkout/queues/emails" })).queue.size, 1n);
 });
 
 test("an edit keeps the next run, and its command works", async () => {

@@ -1,7 +1,7 @@
 // Everything that writes. An action offers its command, names a missing scope, and says what is lost.
 
 import { Lock, Terminal } from "lucide-react";
-import { type ReactNode, useContext, useEffect, useEffectEvent, useState } from "react";
+import { type MouseEvent, type ReactNode, useContext, useEffect, useEffectEvent, useState } from "react";
 
 import { can, noteRefusal, refresh, useAt } from "../data";
 import { Store } from "../data/store";
@@ -77,7 +77,7 @@ export function Action(props: ActionProps) {
                 title={obstacle}
                 aria-disabled={obstacle ? true : undefined}
                 disabled={disabled || write.isRunning}
-                onClick={start}
+                onClick={(event) => isSecondClick(event) || start()}
             >
                 {!iconOnly && label}
             </Button>
@@ -105,6 +105,7 @@ export function ActionDialog(props: ActionProps & { onClose(): void }) {
                 variant="primary"
                 className={loses ? "danger" : ""}
                 disabled={write.isRunning || props.disabled || typed !== confirmName || Boolean(obstacle)}
+                onClick={(event) => isSecondClick(event) && event.preventDefault()}
             >
                 {props.submit ?? label}
             </Button>
@@ -172,6 +173,11 @@ export function useWrite(onError: (error: unknown) => void = (error) => toast(de
         }
     };
     return { run, isRunning };
+}
+
+/** A write may end between the two clicks of a double click. */
+function isSecondClick({ detail }: MouseEvent): boolean {
+    return detail > 1;
 }
 
 function useOffer(label: string | undefined, begin: () => void): void {
