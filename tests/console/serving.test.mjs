@@ -52,6 +52,7 @@ test("the first screen takes at most 300 KB with its fonts", async () => {
         await document.fonts.ready;
         return performance.getEntries().reduce((sum, entry) => sum + (entry.encodedBodySize ?? 0), 0);
     });
+    console.log(`the first screen takes ${bytes} bytes`);
     assert.ok(bytes > 0 && bytes <= FIRST_SCREEN_BYTES, `${bytes} bytes`);
 });
 

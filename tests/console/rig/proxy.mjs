@@ -8,6 +8,7 @@ import { createServer, request } from "node:http";
 import { connect } from "node:net";
 import { extname, join } from "node:path";
 import { pipeline } from "node:stream";
+import { gzipSync } from "node:zlib";
 
 export const ASSETS = process.env.CONSOLE_ASSETS;
 const TYPES = { ".js": "text/javascript", ".css": "text/css", ".woff2": "font/woff2", ".txt": "text/plain" };
@@ -44,8 +45,11 @@ export async function startProxy(address, prefix = "") {
 function replace(path, answer, response) {
     const name = /^\/console\/assets\/([\w-]+\.\w+)$/.exec(path)?.[1];
     if (name && existsSync(join(ASSETS, name))) {
-        response.writeHead(200, { "content-type": TYPES[extname(name)], "cache-control": "max-age=3600, immutable" });
-        return response.end(readFileSync(join(ASSETS, name)));
+        const headers = { "content-type": TYPES[extname(name)], "cache-control": "max-age=3600, immutable" };
+        const content = readFileSync(join(ASSETS, name));
+        if (name.endsWith(".woff2")) return response.writeHead(200, headers).end(content);
+        // A gateway compresses too, and the size of the first screen depends on it.
+        return response.writeHead(200, { ...headers, "content-encoding": "gzip" }).end(gzipSync(content));
     }
     if (!/^\/($|console\/(?!assets\/|sign-in\.json))/.test(path)) return false;
     const issuers = /connect-src 'self'([^;]*)/.exec(answer.headers["content-security-policy"])?.[1] ?? "";
