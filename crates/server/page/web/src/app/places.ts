@@ -9,6 +9,7 @@ import {
     KeyRound,
     LayoutGrid,
     type LucideIcon,
+    Network,
     ScrollText,
     Server,
 } from "lucide-react";
@@ -69,6 +70,7 @@ export function places(): Record<"main" | "project" | "operator", Place[]> {
                 to: paths.room(shortName(caller.room)),
             }),
             ...onlyIf(hasTeams(), inProject("Teams", Bot)),
+            ...onlyIf(project && !caller.room && can("manage.read=pools"), inProject("Pools", Network)),
         ],
         project: onlyIf(
             project && can("project"),

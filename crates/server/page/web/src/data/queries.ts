@@ -59,6 +59,8 @@ export interface Pages<Row, Page = unknown> extends Read<Page[]> {
     loadMore(): void;
 }
 
+export type MaybePages = Read<unknown> & Partial<Pick<Pages<unknown>, "hasMore" | "loadMore" | "isFetching">>;
+
 export type RequestOf<M extends keyof Raw> = Parameters<Raw[M]>[0];
 export type ResponseOf<M extends keyof Raw> = Awaited<ReturnType<Raw[M]>>;
 
@@ -169,7 +171,7 @@ export function usePagedRead<Page, Row>(
 }
 
 /** Loads further pages while they are wanted. */
-export function useNextPage(read: Partial<Pages<unknown>> | undefined, isWanted: boolean): void {
+export function useNextPage(read: MaybePages | undefined, isWanted: boolean): void {
     const isDue = isWanted && read?.hasMore && !read.isFetching && !read.error;
     useEffect(() => {
         if (isDue) read.loadMore?.();

@@ -1,7 +1,7 @@
 // Cards, and their arrangement on a page.
 
 import { ChevronDown, ChevronUp, Link2, type LucideIcon, X } from "lucide-react";
-import { type CSSProperties, Fragment, type ReactNode } from "react";
+import { type CSSProperties, Fragment, type ReactNode, useEffect, useRef } from "react";
 
 import { Button, CopyButton, Link } from "./Button";
 import { classes } from "./classes";
@@ -83,11 +83,22 @@ interface PanelProps extends Pick<CardProps, "title" | "note" | "actions" | "foo
     onClose(): void;
     onPrevious?: () => void;
     onNext?: () => void;
+    /** Takes the focus, and returns it at the end. For a panel whose links open another one in its place. */
+    autoFocus?: boolean;
 }
 
 /** The side panel for one item. Esc closes it. In a narrow window it covers the page. */
-export function Panel({ onClose, onPrevious, onNext, actions, ...card }: PanelProps) {
+export function Panel({ onClose, onPrevious, onNext, autoFocus, actions, ...card }: PanelProps) {
     useKey("Escape", onClose);
+    const aside = useRef<HTMLElement>(null);
+    useEffect(() => {
+        if (!autoFocus) return;
+        const before = document.activeElement as HTMLElement | null;
+        aside.current?.focus({ preventScroll: true });
+        return () => {
+            if (document.activeElement === document.body) before?.focus({ preventScroll: true });
+        };
+    }, []);
     const buttons = (
         <>
             {actions}
@@ -109,7 +120,7 @@ export function Panel({ onClose, onPrevious, onNext, actions, ...card }: PanelPr
         </>
     );
     return (
-        <aside className="panel" aria-label="Details">
+        <aside ref={aside} className="panel" aria-label="Details" tabIndex={autoFocus ? -1 : undefined}>
             <Card {...card} actions={buttons} padded fill />
         </aside>
     );

@@ -11,7 +11,7 @@ import {
     useRef,
 } from "react";
 
-import { type Pages, type Read, absentService, isOutage, plural, useNextPage } from "../data";
+import { type MaybePages, absentService, isOutage, plural, useNextPage } from "../data";
 import { classes } from "./classes";
 import { Checkbox } from "./Form";
 import { releaseRows, useHeldRows } from "./heldRows";
@@ -36,7 +36,7 @@ interface RowsProps<Row> {
     rows: readonly Row[];
     keyOf(row: Row): string;
     /** The read behind the rows. Gives the states "loading" and "failed", and further pages. */
-    read?: Read<unknown> & Partial<Pick<Pages<unknown>, "hasMore" | "loadMore" | "isFetching">>;
+    read?: MaybePages;
     empty?: ReactNode;
     /** Key of the highlighted row, which is scrolled into view. */
     selected?: string;

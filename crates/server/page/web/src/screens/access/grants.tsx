@@ -39,7 +39,7 @@ const PRESETS = Object.entries({
     "Read only":
         "rooms.read rooms.list queues.list queues.read messaging.read messaging.list state.read=* sync.read=* files.read=* streams.read=*",
     "Read and write":
-        "rooms.read rooms.list queues.list queues.send queues.receive messaging.read messaging.list messaging.send messaging.broadcast state sync files streams",
+        "rooms.read rooms.list queues.list queues.send queues.receive queues.signal messaging.read messaging.list messaging.send messaging.broadcast state sync files streams",
     Admin: "admin",
 }).map(([label, scopes]) => ({ label, id: scopes.replaceAll(" ", "\n") }));
 
@@ -91,7 +91,7 @@ export function useGrant(lifetimes: typeof LIFETIMES, firstHours: string) {
                 mono
                 required
                 rows={9}
-                hint="One on each line, such as queues.send=jobs or state.read=config/*"
+                hint="One on each line, such as queues.send=jobs, queues.signal=jobs or state.read=config/*"
                 {...bind("scopes")}
             />
             <div className="inline">

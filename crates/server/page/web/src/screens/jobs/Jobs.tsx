@@ -1,46 +1,64 @@
-// The records of a queue's jobs: their progress, results and cancellation.
+// The records of a queue's jobs.
 
 import { type Job, JobState } from "conclave-client/api";
-import { CircleStop, ListChecks, Trash2 } from "lucide-react";
+import { ListChecks, SearchX } from "lucide-react";
 import type { ReactNode } from "react";
 
-import { cli, formatDateTime, operands, preview, raw, useCall, usePages, useParam, useRoom } from "../../data";
-import { Action, Card, type Column, Empty, Facts, Loaded, Panel, Split, Table, ValueView } from "../../ui";
+import { cli, operands, plural, preview, usePages, useParam, useRoom } from "../../data";
+import { Button, Card, type Column, Empty, Select, Split, Table } from "../../ui";
+import { JobPanel, PANEL_WIDTH, POLLED } from "./JobPanel";
 import { StateBadge } from "./StateBadge";
 
-const POLLED = { everyMs: 2000 };
+const PAGE_SIZE = 500;
+const STATES = [
+    { id: "", label: "All states" },
+    ...["Waiting", "Running", "Parked", "Complete", "Failed", "Cancelled"].map((label) => ({
+        id: label.toLowerCase(),
+        label,
+    })),
+];
 const COLUMNS: Column<Job>[] = [
     { title: "Job", className: "mono", cell: ({ id }) => id },
     { title: "State", width: 100, cell: ({ state }) => <StateBadge state={JobState[state]} /> },
-    {
-        title: "Progress or error",
-        width: "2fr",
-        className: "mono muted",
-        cell: ({ error, progress }) => error || (progress && preview(progress.data)),
-    },
+    { title: "Progress or error", width: "2fr", className: "mono muted", cell: noteOf },
     { title: "Sender", width: 112, wideOnly: true, cell: ({ sender }) => sender },
 ];
 
 export function Jobs({ queue }: { queue: string }): ReactNode {
     const { room, parent } = useRoom();
     const [id, setId] = useParam("job");
-    const listed = usePages("listJobs", { parent: `${parent}/queues/${queue}` }, (page) => page.jobs, POLLED);
-    const empty = (
-        <Empty
-            icon={ListChecks}
-            title="No job has a record"
-            code={cli("room", "queue", "send", "--keep-result=1h", operands(room, queue, "hello"))}
-        >
-            A job has a record if its sender asks for the result.
-        </Empty>
-    );
+    const [only, setOnly] = useParam("only");
+    const request = { parent: `${parent}/queues/${queue}`, pageSize: PAGE_SIZE };
+    const listed = usePages("listJobs", request, (page) => page.jobs, POLLED);
+    const rows = only ? listed.rows.filter(({ state }) => JobState[state]?.toLowerCase() === only) : listed.rows;
+    const empty =
+        listed.rows.length > 0 ? (
+            <Empty
+                icon={SearchX}
+                title="No job has this state"
+                actions={<Button onClick={() => setOnly("")}>Show all</Button>}
+            />
+        ) : (
+            <Empty
+                icon={ListChecks}
+                title="No job has a record"
+                code={cli("room", "queue", "send", "--keep-result=1h", operands(room, queue, "hello"))}
+            >
+                A job has a record if its sender asks for the result, or once it has a step or a wait.
+            </Empty>
+        );
     return (
-        <Split side={id && <JobPanel key={id} id={id} onClose={() => setId("")} />}>
-            <Card fill title="Jobs">
+        <Split sideWidth={PANEL_WIDTH} side={id && <JobPanel key={id} id={id} onClose={() => setId("")} />}>
+            <Card
+                fill
+                title="Jobs"
+                actions={<Select bare label="State of the jobs" options={STATES} value={only} onChange={setOnly} />}
+            >
                 <Table
+                    key={only}
                     label="Jobs"
                     read={listed}
-                    rows={listed.rows}
+                    rows={rows}
                     keyOf={(job) => job.id}
                     columns={COLUMNS}
                     selected={id}
@@ -52,65 +70,7 @@ export function Jobs({ queue }: { queue: string }): ReactNode {
     );
 }
 
-export function CancelJob({ id }: { id: string }): ReactNode {
-    const { name, ...action } = useJobAction("cancel", id);
-    return (
-        <Action
-            label="Cancel job…"
-            icon={CircleStop}
-            {...action}
-            loses={`${id} stops, and commits nothing.`}
-            run={() => raw.cancelJob({ name })}
-        />
-    );
-}
-
-function JobPanel({ id, onClose }: { id: string; onClose(): void }): ReactNode {
-    const { name, ...action } = useJobAction("delete", id);
-    const read = useCall("getJob", { name }, POLLED);
-    const remove = (
-        <Action
-            label="Delete…"
-            icon={Trash2}
-            {...action}
-            loses={`The result of ${id} is lost.`}
-            run={() => raw.deleteJob({ name }).then(onClose)}
-        />
-    );
-    return (
-        <Panel
-            title={id}
-            footer={read.data && (read.data.job?.expireTime ? remove : <CancelJob id={id} />)}
-            onClose={onClose}
-        >
-            <Loaded read={read}>
-                {({ job }) =>
-                    job && (
-                        <>
-                            {job.result && <ValueView title="Result" value={job.result.data} />}
-                            {job.progress && <ValueView title="Progress" value={job.progress.data} />}
-                            <Facts
-                                facts={{
-                                    State: <StateBadge state={JobState[job.state]} />,
-                                    Error: job.error,
-                                    Attempt: job.attempt || undefined,
-                                    Sender: job.sender,
-                                    "Kept until": job.expireTime && formatDateTime(job.expireTime),
-                                }}
-                            />
-                        </>
-                    )
-                }
-            </Loaded>
-        </Panel>
-    );
-}
-
-function useJobAction(verb: string, id: string): { name: string; scope: string; command: string } {
-    const { room, parent } = useRoom();
-    return {
-        name: `${parent}/jobs/${id}`,
-        scope: `queues.send=${id.replace(/-\d+$/, "")}`,
-        command: cli("room", "jobs", verb, operands(room, id)),
-    };
+function noteOf({ error, progress, openWaitCount }: Job): string {
+    const waits = openWaitCount > 0 && plural(openWaitCount, "open wait");
+    return error || [waits, progress && preview(progress.data)].filter(Boolean).join(" · ");
 }

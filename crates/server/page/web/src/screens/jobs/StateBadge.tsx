@@ -2,7 +2,13 @@
 
 import { Badge, type Tone } from "../../ui";
 
-const TONES: Record<string, Tone> = { open: "accent", running: "accent", complete: "good", failed: "bad" };
+const TONES: Record<string, Tone> = {
+    open: "accent",
+    running: "accent",
+    parked: "violet",
+    complete: "good",
+    failed: "bad",
+};
 
 export function StateBadge({ state }: { state: string }) {
     const word = state.toLowerCase();

@@ -33,7 +33,8 @@ import {
     ValueView,
     useWrite,
 } from "../../ui";
-import { CancelJob } from "./Jobs";
+import { JobLink } from "./JobLink";
+import { CancelJob } from "./JobPanel";
 import { StateBadge } from "./StateBadge";
 
 const sizeOf = (stream: Stream) => formatBytes(stream.endOffset - stream.startOffset);
@@ -139,7 +140,11 @@ function StreamPanel({ path, onClose }: { path: string; onClose(): void }) {
                                     Error: stream.error,
                                     Size: sizeOf(stream),
                                     "Media type": stream.contentType,
-                                    Job: writer && `${writer.job}, attempt ${writer.attempt}`,
+                                    Job: writer && (
+                                        <>
+                                            <JobLink id={writer.job} />, attempt {writer.attempt}
+                                        </>
+                                    ),
                                     Created: formatDateTime(stream.createTime),
                                     Expires: stream.ttl && `${formatDuration(stream.ttl)} after the last change`,
                                 }}

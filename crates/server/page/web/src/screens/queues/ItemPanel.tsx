@@ -1,11 +1,20 @@
 // One item: its body, and its deliveries from the newest to the send.
 
 import { ItemNotFound } from "conclave-client";
-import { ItemState, FailedDelivery_Kind as Kind, type QueueItem } from "conclave-client/api";
+import {
+    DeadLetter_Reason as Reason,
+    ItemState,
+    type Job,
+    JobState,
+    FailedDelivery_Kind as Kind,
+    type QueueItem,
+} from "conclave-client/api";
 
-import { type Time, formatDateTime, useCall, useRoom } from "../../data";
-import { Badge, CopyButton, Empty, Facts, Loaded, Panel, Section, type Tone, ValueView } from "../../ui";
+import { formatDateTime, paths, useCall, useRoom } from "../../data";
+import { Badge, CopyButton, Empty, Facts, Link, Loaded, Panel, Section, ValueView } from "../../ui";
+import { JobLink, useJobOf } from "../jobs/JobLink";
 import { formatMoment } from "./Causes";
+import { HistoryEntry } from "./HistoryEntry";
 import { DeleteAction, RedriveAction } from "./Selection";
 import { SendAction } from "./SendAction";
 import { VIEWS } from "./views";
@@ -22,17 +31,21 @@ export function ItemPanel({ queue, number, ...moves }: Props) {
     const parent = `${useRoom().parent}/queues/${queue}`;
     const read = useCall("getItem", { parent, item: number }, { live: ["queues"] });
     const item = read.data?.item;
+    const origin = item?.deadLetter ?? { queue, item: number };
+    const job = useJobOf(origin.queue, origin.item);
     const isGone = read.error instanceof ItemNotFound;
     const selection = { parent, items: [number] };
     const status = isGone
         ? "Left the queue"
         : item?.deadLetter
           ? "Dead letter"
-          : VIEWS.find(({ state }) => state === item?.state)?.label;
+          : job?.state === JobState.PARKED
+            ? "Parked"
+            : VIEWS.find(({ state }) => state === item?.state)?.label;
     const actions = item?.deadLetter ? (
         <>
             <SendAction queue={item.deadLetter.queue} replaces={{ queue, item }} />
-            <RedriveAction label="Redrive this one" selection={selection} />
+            <RedriveAction label="Redrive this one" selection={selection} what="This dead letter" />
         </>
     ) : (
         <DeleteAction selection={selection} what={`Item #${number}`} />
@@ -49,19 +62,27 @@ export function ItemPanel({ queue, number, ...moves }: Props) {
             note={status && <Badge tone={item?.deadLetter && !isGone ? "bad" : "neutral"}>{status}</Badge>}
             footer={item && !isGone && item.state !== ItemState.LEASED && actions}
         >
-            {item ? <Details item={item} /> : missing}
+            {item ? <Details item={item} job={job} /> : missing}
         </Panel>
     );
 }
 
-function Details({ item }: { item: QueueItem }) {
+function Details({ item, job }: { item: QueueItem; job?: Job }) {
+    const { room } = useRoom();
+    const { deadLetter } = item;
+    const isParked = job?.state === JobState.PARKED;
     const { body, headers, group, priority, messageId } = item.content!;
     const trace = /^\w\w-(\w{32})-/.exec(headers.traceparent ?? "")?.[1];
     const facts = {
-        Group: group,
+        Origin: deadLetter && (
+            <Link to={paths.queue(room, deadLetter.queue)}>{`${deadLetter.queue} #${deadLetter.item}`}</Link>
+        ),
+        Reason: deadLetter && (deadLetter.reason === Reason.REJECTED ? "Rejected" : "Out of attempts"),
+        Job: job && <JobLink id={job.id} />,
+        Group: deadLetter?.group || group,
         Priority: priority || "",
         "Message id": messageId,
-        "Ready at": item.readyTime && formatDateTime(item.readyTime),
+        "Ready at": isParked ? "the end of a wait" : item.readyTime && formatDateTime(item.readyTime),
         "Expires at": item.expireTime && formatDateTime(item.expireTime),
     };
     const earlier = item.attempts - (item.consumer ? 1 : 0);
@@ -81,19 +102,26 @@ function Details({ item }: { item: QueueItem }) {
             >
                 <ol className="queues-history">
                     {item.consumer && (
-                        <Step
+                        <HistoryEntry
                             mark={item.attempts}
                             tone="accent"
                             title={`Leased by ${item.consumer}`}
                             note={`until ${formatMoment(item.leaseEndTime)}`}
                         />
                     )}
-                    {earlier > 0 && <Step mark={earlier} tone="warn" title="Delivered, but not acknowledged" />}
+                    {earlier > 0 && (
+                        <HistoryEntry
+                            mark={earlier}
+                            {...(isParked
+                                ? { tone: "violet", title: "Delivered, and parked" }
+                                : { tone: "warn", title: "Delivered, but not acknowledged" })}
+                        />
+                    )}
                     {item.deadLetter?.failures
                         .toReversed()
                         .map(({ attempt, kind, reason, consumer, time }) =>
                             kind === Kind.LEASE_ENDED ? (
-                                <Step
+                                <HistoryEntry
                                     key={attempt}
                                     mark={attempt}
                                     tone="warn"
@@ -102,7 +130,7 @@ function Details({ item }: { item: QueueItem }) {
                                     time={time}
                                 />
                             ) : (
-                                <Step
+                                <HistoryEntry
                                     key={attempt}
                                     mark={attempt}
                                     tone="bad"
@@ -112,7 +140,7 @@ function Details({ item }: { item: QueueItem }) {
                                 />
                             ),
                         )}
-                    <Step
+                    <HistoryEntry
                         mark="+"
                         title={`Sent by ${item.sender}${item.deadLetter ? ` as ${item.deadLetter.queue} #${item.deadLetter.item}` : ""}`}
                         time={item.sendTime}
@@ -120,34 +148,5 @@ function Details({ item }: { item: QueueItem }) {
                 </ol>
             </Section>
         </>
-    );
-}
-
-function Step({
-    mark,
-    tone,
-    title,
-    note,
-    time,
-}: {
-    mark: number | string;
-    tone?: Tone;
-    title: string;
-    note?: string;
-    time?: Time;
-}) {
-    return (
-        <li>
-            <Badge tone={tone}>{mark}</Badge>
-            <div className="grow">
-                {title}
-                <div className="muted small">{note}</div>
-            </div>
-            {time && (
-                <time className="muted small" title={formatDateTime(time)}>
-                    {formatMoment(time)}
-                </time>
-            )}
-        </li>
     );
 }

@@ -1,16 +1,17 @@
 // A queue's items by state, beside the panel of one item. Nothing here leases an item.
 
-import type { Queue, QueueItem, QueueStats } from "conclave-client/api";
+import { JobState, type Queue, type QueueItem, type QueueStats } from "conclave-client/api";
 import { CircleCheck, SearchX } from "lucide-react";
 import { useState } from "react";
 
 import { type ReadOptions, setParams, shortName, useCall, useDebounced, usePages, useParam, useRoom } from "../../data";
 import { Button, Card, Empty, Filter, Split, type Tab, Table, Tabs } from "../../ui";
+import { useJobOf } from "../jobs/JobLink";
 import { Causes, useCauses } from "./Causes";
 import { queueCommand, sendCode, workCode } from "./commands";
 import { ItemPanel } from "./ItemPanel";
-import { RedriveAction, SelectionBar } from "./Selection";
-import { PREVIEW_BYTES, VIEWS } from "./views";
+import { RedriveAction, SelectionBar, describeCount } from "./Selection";
+import { PREVIEW_BYTES, VIEWS, readyAt } from "./views";
 
 const PAGE_SIZE = 500;
 const SEARCH_MS = 30_000;
@@ -56,19 +57,21 @@ export function Items({ queue, stats }: { queue: Queue; stats: QueueStats }) {
     // A tick stands for all dead letters only if the list has more of them than it has loaded.
     const tick = (keys: Set<string>) =>
         setTicks({ list, keys, areAll: isDead && items.hasMore && keys.size === rows.length });
+    const total = items.hasMore ? Math.max(matching ?? 0, rows.length) : rows.length;
+    const isPartial = items.hasMore && counted?.isPartial !== false;
     const footer = ticked.length > 0 && (
         <SelectionBar
             selection={{ ...filter, items: areAll ? undefined : ticked.map(({ item }) => item) }}
             state={view.state}
-            count={areAll && items.hasMore ? Math.max(matching ?? 0, rows.length) : ticked.length}
-            isPartial={areAll && items.hasMore && counted?.isPartial !== false}
+            count={areAll ? total : ticked.length}
+            isPartial={areAll && isPartial}
         />
     );
 
     const offer = isDead && rows.length > 0 && (
         <>
             <span className="muted grow">Choose a cause or tick items to redrive only those.</span>
-            <RedriveAction label="Redrive all…" selection={filter} />
+            <RedriveAction label="Redrive all…" selection={filter} what={describeCount(total, isPartial)} />
         </>
     );
 
@@ -79,6 +82,15 @@ export function Items({ queue, stats }: { queue: Queue; stats: QueueStats }) {
         count: counts[index],
         tone: id === "dead" && dead.count ? "bad" : undefined,
     }));
+    const columns = view.columns.map((column) =>
+        column === readyAt
+            ? {
+                  ...column,
+                  cell: (item: QueueItem) =>
+                      item.attempts > 0 ? <ReadyAt queue={holder} item={item} /> : column.cell(item),
+              }
+            : column,
+    );
     const index = rows.findIndex((row) => keyOf(row) === opened);
     const opener = (row?: QueueItem) => row && (() => setOpened(keyOf(row)));
     const panel = /^[1-9]\d{0,18}$/.test(opened) && (
@@ -114,7 +126,7 @@ export function Items({ queue, stats }: { queue: Queue; stats: QueueStats }) {
                     read={exists ? items : undefined}
                     rows={rows}
                     keyOf={keyOf}
-                    columns={view.columns}
+                    columns={columns}
                     selected={opened}
                     onOpen={(row) => setOpened(keyOf(row))}
                     checked={new Set(ticked.map(keyOf))}
@@ -141,6 +153,11 @@ function useDeadLetterQueue(queue: Queue, stats: QueueStats) {
     return { name: stats.deadLetterQueue, source: name, count: stats.deadCount };
 }
 
+/** The item of a parked job is delayed by a year, although the end of a wait makes it ready. */
+function ReadyAt({ queue, item }: { queue: string; item: QueueItem }) {
+    return useJobOf(queue, item.item, {})?.state === JobState.PARKED ? "parked" : readyAt.cell(item);
+}
+
 function NoMatch() {
     return (
         <Empty
@@ -163,7 +180,7 @@ function NoItems({ queue, state }: { queue: string; state: string }) {
         case "delayed":
             return (
                 <Empty title="No item is delayed" code={queueCommand("send", [room, queue, "later"], { delay: "10m" })}>
-                    Items wait here for their time, or for their next attempt.
+                    Items wait here for their time or their next attempt, and parked jobs for the end of a wait.
                 </Empty>
             );
         case "grouped":

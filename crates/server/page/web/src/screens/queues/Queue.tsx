@@ -5,7 +5,7 @@ import "./queues.css";
 import { useCall, useParam, useRoom } from "../../data";
 import { Banner, Loaded, PageActions, Segmented } from "../../ui";
 import { Jobs } from "../jobs/Jobs";
-import { Pool } from "../jobs/Pool";
+import { Pool } from "../pools/Pool";
 import { Figures, SAMPLE_MS } from "./Figures";
 import { Items } from "./Items";
 import { QueueActions } from "./QueueActions";

@@ -1,9 +1,10 @@
-// The queues of a room.
+// The queues of a room, and the waits of their jobs.
 
 import "./queues.css";
 
 import { type Queue, type QueueProblem, QueueSettings_State as State } from "conclave-client/api";
 import { Layers } from "lucide-react";
+import type { ReactNode } from "react";
 
 import {
     can,
@@ -11,14 +12,16 @@ import {
     formatNumber,
     navigate,
     paths,
+    setParams,
     shortName,
     useCall,
     usePages,
     useParam,
     useRoom,
 } from "../../data";
-import { Badge, Card, type Column, Empty, Filter, Icon, Link, Table } from "../../ui";
+import { Badge, Card, type Column, Empty, Filter, Icon, Link, Table, Tabs } from "../../ui";
 import { ProblemBadge } from "../home/ProblemBadge";
+import { Waits } from "../jobs/Waits";
 import { sendCode } from "./commands";
 import { SettingsAction } from "./SettingsAction";
 
@@ -30,7 +33,19 @@ const figure = (title: string, of: (queue: Queue) => bigint | undefined, wideOnl
     wideOnly,
 });
 
+const PARTS = [
+    { id: "", label: "Queues" },
+    { id: "waits", label: "Waits" },
+];
+
 export default function Queues() {
+    const [show] = useParam("show");
+    const choose = (show: string) => setParams({ show, q: "", job: "", wait: "" });
+    const tabs = <Tabs label="Show" tabs={PARTS} value={show === "waits" ? show : ""} onChange={choose} />;
+    return show === "waits" ? <Waits tabs={tabs} /> : <QueueList tabs={tabs} />;
+}
+
+function QueueList({ tabs }: { tabs: ReactNode }) {
     const { room, parent } = useRoom();
     const [text, setText] = useParam("q");
     const queues = usePages("listQueues", { parent, pageSize: 500 }, (page) => page.queues, { live: ["queues"] });
@@ -84,7 +99,7 @@ export default function Queues() {
     return (
         <Card
             fill
-            title="Queues"
+            tabs={tabs}
             actions={
                 <>
                     <Filter label="Filter queues" value={text} onChange={setText} />

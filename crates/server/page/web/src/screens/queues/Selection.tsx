@@ -33,6 +33,7 @@ export function SelectionBar({
 }) {
     const exporting = useWrite();
     const amount = formatNumber(count) + (isPartial ? "+" : "");
+    const what = describeCount(count, isPartial);
     return (
         <>
             <span className="inline grow">
@@ -41,12 +42,7 @@ export function SelectionBar({
                     <span className="muted">{selection.cause ? "all with this cause" : "all that match"}</span>
                 )}
             </span>
-            {state !== ItemState.LEASED && (
-                <DeleteAction
-                    selection={selection}
-                    what={isPartial ? `At least ${plural(count, "item")}` : plural(count, "item")}
-                />
-            )}
+            {state !== ItemState.LEASED && <DeleteAction selection={selection} what={what} />}
             <Button
                 icon={Download}
                 disabled={exporting.isRunning}
@@ -55,16 +51,27 @@ export function SelectionBar({
                 Export
             </Button>
             {state === ItemState.UNSPECIFIED && (
-                <RedriveAction selection={selection} label={`Redrive ${amount}`} variant="primary" direct="labelled" />
+                <RedriveAction
+                    selection={selection}
+                    what={what}
+                    label={`Redrive ${amount}`}
+                    variant="primary"
+                    direct="labelled"
+                />
             )}
         </>
     );
 }
 
+export function describeCount(count: number, isPartial: boolean): string {
+    return isPartial ? `At least ${plural(count, "item")}` : plural(count, "item");
+}
+
 export function RedriveAction({
     selection,
+    what,
     ...look
-}: { selection: Selection } & Pick<ActionProps, "label" | "variant" | "direct">) {
+}: { selection: Selection; what: string } & Pick<ActionProps, "label" | "variant" | "direct">) {
     const { room } = useRoom();
     const queue = shortName(selection.parent);
     const redrive = async () => {
@@ -77,7 +84,14 @@ export function RedriveAction({
     };
     const command = () =>
         queueCommand("redrive", [room, queue, ...(selection.items ?? [])], selection.items ? {} : flagsOf(selection));
-    return <Action {...look} icon={RotateCcw} scope={`queues.receive=${queue}`} command={command} run={redrive} />;
+    return (
+        <Action {...look} icon={RotateCcw} scope={`queues.receive=${queue}`} command={command} run={redrive}>
+            <div>{what} will return to the original queue, with a new count of attempts.</div>
+            <div className="muted">
+                A job keeps its id, its waits and its finished steps, which do not run again. Its streams start anew.
+            </div>
+        </Action>
+    );
 }
 
 export function DeleteAction({ selection, what }: { selection: Selection; what: string }) {

@@ -71,7 +71,8 @@ export function SendAction({ queue, replaces }: { queue: string; replaces?: { qu
         >
             {replaces && (
                 <div className="muted">
-                    Sends a new item to {queue}, and then deletes this dead letter with its delivery history.
+                    Sends a new item to {queue}, and then deletes this dead letter with its delivery history. A job
+                    starts again under a new id, and runs all its steps again. A redrive keeps them.
                 </div>
             )}
             <ValueEditor label="Body" {...bind("body")} />

@@ -24,13 +24,14 @@ const time = (title: string, of: (item: QueueItem) => Time): Column<QueueItem> =
 });
 const sender = name("Sender", (item) => item.sender);
 const sentAt = time("Sent at", (item) => item.sendTime);
+export const readyAt = time("Ready at", (item) => item.readyTime);
 const shared: Column<QueueItem>[] = [
     { title: "Item", cell: ({ item }) => `#${item}`, width: 62, className: "mono" },
     { title: "Body", cell: ({ content }) => content && previewOfStart(content.body), className: "mono muted" },
     {
-        title: "Attempts",
+        title: "Deliveries",
         cell: (item) => (item.deadLetter ?? item).attempts,
-        width: 60,
+        width: 64,
         align: "right",
         wideOnly: true,
     },
@@ -48,12 +49,7 @@ export const VIEWS = [
             time("Lease ends", (item) => item.leaseEndTime),
         ],
     },
-    {
-        id: "delayed",
-        label: "Delayed",
-        state: ItemState.DELAYED,
-        columns: [...shared, sender, time("Ready at", (item) => item.readyTime)],
-    },
+    { id: "delayed", label: "Delayed", state: ItemState.DELAYED, columns: [...shared, sender, readyAt] },
     {
         id: "grouped",
         label: "Grouped",
