@@ -44,7 +44,7 @@ pub const NODE: Example = Example {
 };
 pub const GO: Example = Example {
     language: "go",
-    built: "exactly-once",
+    built: "pool-worker",
     first_steps: &["./first-steps"],
     exactly_once: &["./exactly-once"],
 };

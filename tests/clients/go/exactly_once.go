@@ -22,7 +22,7 @@ import (
 	"strconv"
 	"time"
 
-	pb "first-steps/conclavev1"
+	pb "first-steps/conclave/v1"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"

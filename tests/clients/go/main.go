@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	pb "first-steps/conclavev1"
+	pb "first-steps/conclave/v1"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

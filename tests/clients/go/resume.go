@@ -20,7 +20,7 @@ import (
 	"sync"
 	"time"
 
-	pb "first-steps/conclavev1"
+	pb "first-steps/conclave/v1"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
