@@ -15,8 +15,8 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use conclave_proto::internal::v1::{self as wire, ApiKeyRecord};
-use conclave_proto::v1::{IdentityProvider, Quota};
-use conclave_types::{FeatureLevel, ProjectId, Timestamp};
+use conclave_proto::v1::{IdentityProvider, PoolSettings, Quota};
+use conclave_types::{FeatureLevel, ProjectId, QueueName, Timestamp};
 
 use crate::table::{TableError, wire::project};
 pub(crate) use change::apply;
@@ -38,7 +38,7 @@ pub fn cluster_project() -> ProjectId {
     conclave_types::system::CLUSTER_PROJECT.parse().expect("a valid name")
 }
 
-/// The credentials and quotas of all projects. A project without any has no entry.
+/// The credentials, quotas and settings of pools of all projects. A project without any has no entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Access {
     projects: BTreeMap<ProjectId, Arc<ProjectAccess>>,
@@ -61,6 +61,8 @@ pub struct ProjectAccess {
     pub providers: BTreeMap<String, Arc<IdentityProvider>>,
     /// Quotas by their subjects.
     pub quotas: BTreeMap<String, Quota>,
+    /// Settings of pools by their resource names. Each has at least one setting.
+    pub pools: BTreeMap<String, PoolSettings>,
     /// True while workers remove the project's data. The project then accepts no credential.
     pub deleting: bool,
     /// Start of the project's present life; 0 if that was before feature level 4.
@@ -159,15 +161,21 @@ impl ProjectAccess {
         self.revocations.in_room("", room)
     }
 
+    /// Returns a pool's settings; they have only a name if the pool was never configured.
+    pub fn pool(&self, queue: &QueueName) -> PoolSettings {
+        let name = format!("pools/{queue}");
+        self.pools.get(&name).cloned().unwrap_or(PoolSettings { name, ..Default::default() })
+    }
+
     fn is_empty(&self) -> bool {
         *self == *EMPTY
     }
 
     /// True if all but the revocations is equal.
     fn has_settings_of(&self, other: &ProjectAccess) -> bool {
-        let ProjectAccess { keys, revocations: _, providers, quotas, deleting, created } = self;
-        (keys, providers, quotas, deleting, created)
-            == (&other.keys, &other.providers, &other.quotas, &other.deleting, &other.created)
+        let ProjectAccess { keys, revocations: _, providers, quotas, pools, deleting, created } = self;
+        (keys, providers, quotas, pools, deleting, created)
+            == (&other.keys, &other.providers, &other.quotas, &other.pools, &other.deleting, &other.created)
     }
 
     fn settings_to_wire(&self, project: &ProjectId) -> wire::ProjectAccess {
@@ -179,6 +187,7 @@ impl ProjectAccess {
             keys: self.keys.values().cloned().collect(),
             providers: self.providers.iter().map(provider).collect(),
             quotas: self.quotas.values().cloned().collect(),
+            pools: self.pools.values().cloned().collect(),
             deleting: self.deleting,
             created_ms: self.created.0,
             ..Access::empty_settings(project.as_str())
@@ -223,6 +232,7 @@ impl ProjectAccess {
             revocations,
             providers: access.providers.into_iter().map(provider).collect(),
             quotas: access.quotas.into_iter().map(|quota| (quota.subject.clone(), quota)).collect(),
+            pools: access.pools.into_iter().map(|pool| (pool.name.clone(), pool)).collect(),
             deleting: access.deleting,
             created: Timestamp(access.created_ms),
         })

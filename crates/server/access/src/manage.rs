@@ -3,6 +3,7 @@
 
 mod api_keys;
 mod made;
+mod pools;
 mod projects;
 mod providers;
 mod quotas;
@@ -59,6 +60,7 @@ pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, 
         // Workers apply the quota of containers.
         Scope::Project if method.name == "ListQuotas" && matches!(ctx.caller.credential, Credential::Edge) => {}
         Scope::Project => return Err(ApiError::scope_missing("project")),
+        Scope::ManageRead | Scope::ManageWrite => pools::authorize(ctx, method.scope)?,
         _ => ctx.check_operator()?,
     }
     let call = Asked { ctx, method, request };
@@ -85,6 +87,10 @@ pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, 
         .or_else(|| call.to(quotas::put))
         .or_else(|| call.to(quotas::delete))
         .or_else(|| call.to(quotas::list))
+        .or_else(|| call.to(pools::configure))
+        .or_else(|| call.to(pools::get))
+        .or_else(|| call.to(pools::list))
+        .or_else(|| call.to(pools::delete))
         .unwrap_or_else(|| Err(ApiError::unimplemented("the method")))
 }
 
@@ -179,6 +185,7 @@ fn api_error_from_refusal(refusal: MetaRefusal) -> ApiError {
 fn full(what: &str, limit: usize) -> ApiError {
     let remedy = match what {
         _ if what.contains("quotas") => "remove some, or use the subjects rooms/* and participants/*",
+        _ if what.contains("pools") => "reset the settings of pools that are no longer used",
         _ => "remove some, or revoke a key instead of its tokens",
     };
     let message = format!("the limit of {limit} {what} is reached: {remedy}");

@@ -167,6 +167,7 @@ pub fn detail_of_request(method: &Method, request: &[u8]) -> Option<String> {
         "CreateWebhook" => server_of(text(field(request, 2), 1))?,
         "UpdateWebhook" => webhook_changes(Message::decode(request).ok()?),
         "UpdateIncomingWebhook" if !text(request, 4).is_empty() => "secret".into(),
+        "ConfigurePool" => pool_changes(Message::decode(request).ok()?),
         "PutQuota" => {
             let quota = v1::PutQuotaRequest::decode(request).ok()?.quota?;
             let limits = Field::ALL.iter().filter_map(|field| Some(format!(" {}={}", field.name(), field.of(&quota)?)));
@@ -174,6 +175,24 @@ pub fn detail_of_request(method: &Method, request: &[u8]) -> Option<String> {
         }
         _ => return None,
     })
+}
+
+fn pool_changes(request: v1::ConfigurePoolRequest) -> String {
+    let (settings, mask) = (request.settings.unwrap_or_default(), request.update_mask.unwrap_or_default().paths);
+    let count = |count: Option<u32>| count.map(|count| count.to_string());
+    let time = |time: Option<prost_types::Duration>| time.map(|time| time.to_string());
+    let values = [
+        ("max_attempts", count(settings.max_attempts)),
+        ("backoff", time(settings.backoff)),
+        ("max_backoff", time(settings.max_backoff)),
+        ("concurrency", count(settings.concurrency)),
+        ("per_group", count(settings.per_group)),
+        ("per_second", count(settings.per_second)),
+    ];
+    let fields = if mask.is_empty() { settings.set_fields() } else { mask };
+    let changed = values.into_iter().filter(|(field, _)| fields.iter().any(|named| named == field));
+    let details = changed.map(|(field, value)| format!("{field}={}", value.as_deref().unwrap_or("none")));
+    details.collect::<Vec<_>>().join(" ")
 }
 
 fn webhook_changes(request: v1::UpdateWebhookRequest) -> String {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::internal::v1::{self as wire, ApiKeyRecord, EndKey, ProviderRecord};
 use conclave_proto::time::timestamp;
-use conclave_proto::v1::{ApiKeyFormat, Quota};
+use conclave_proto::v1::{ApiKeyFormat, PoolSettings, Quota};
 use conclave_types::limits::{MAX_API_KEYS, MAX_IDENTITY_PROVIDERS, MAX_REVOCATION_BYTES};
 use conclave_types::{FeatureLevel, ProjectId, Timestamp};
 
@@ -29,6 +29,8 @@ const ENDED_KEY_KEPT_MS: u64 = 30 * 24 * HOUR_MS;
 const EXPIRED_TOKEN_KEPT_MS: u64 = HOUR_MS;
 /// Maximum number of a project's quotas of rooms and participants.
 const MAX_QUOTAS: usize = 64;
+/// Maximum number of a project's pools that have settings. Every node keeps them in memory.
+const MAX_POOL_SETTINGS: usize = 256;
 
 /// A command that changes the credentials of one project.
 #[derive(Debug, Clone, PartialEq)]
@@ -130,7 +132,7 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
                 access.revocations.put(revocation, time.unwrap_or_default());
             }
         }
-        Change::Maker(_) if table.feature_level < SEPARATE_ACCESS_LEVEL => {
+        Change::Maker(_) | Change::Pool(_) if table.feature_level < SEPARATE_ACCESS_LEVEL => {
             return Err(TableError::new("feature_level", "must be at least 5 for this change").into());
         }
         Change::Maker(maker) => {
@@ -140,6 +142,7 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
             }
             change_maker(&mut access, maker, *now);
         }
+        Change::Pool(pool) => change_pool(&mut access, pool),
         Change::PutProvider(provider) => put_provider(&table.access, &mut access, project, provider)?,
         Change::DeleteProvider(id) => drop(access.providers.remove(id)),
         Change::PutQuota(_) | Change::DeleteQuota(_) if table.feature_level < FeatureLevel(3) => {
@@ -243,6 +246,16 @@ fn change_maker(access: &mut ProjectAccess, change: &wire::ChangeMaker, now: Tim
     }
 }
 
+fn change_pool(access: &mut ProjectAccess, change: &wire::ChangePool) {
+    let Some(asked) = &change.settings else { return };
+    let stored = access.pools.remove(&asked.name);
+    let mut settings = stored.unwrap_or_else(|| PoolSettings { name: asked.name.clone(), ..Default::default() });
+    settings.update(asked, &change.fields);
+    if !settings.set_fields().is_empty() {
+        access.pools.insert(asked.name.clone(), settings);
+    }
+}
+
 fn put_provider(
     all: &Access,
     access: &mut ProjectAccess,
@@ -273,7 +286,7 @@ fn remove_obsolete_records(table: &mut ClusterTable, access: &mut ProjectAccess,
     }
 }
 
-/// Refuses a change that takes the project above its limit on API keys, identity providers or quotas.
+/// Refuses a change that takes the project above its limit on API keys, identity providers, quotas or pools.
 fn check_project_limits(before: &ProjectAccess, after: &ProjectAccess, now: Timestamp) -> Result<(), AccessRefusal> {
     let counts = |access: &ProjectAccess| {
         let is_counted =
@@ -282,6 +295,7 @@ fn check_project_limits(before: &ProjectAccess, after: &ProjectAccess, now: Time
             ("API keys", MAX_API_KEYS, access.keys.values().filter(is_counted).count()),
             ("identity providers", MAX_IDENTITY_PROVIDERS, access.providers.len()),
             ("quotas", MAX_QUOTAS, access.quotas.keys().filter(|subject| *subject != PROJECT_QUOTA).count()),
+            ("pools with settings", MAX_POOL_SETTINGS, access.pools.len()),
         ]
     };
     for ((_, _, before), (what, limit, after)) in counts(before).into_iter().zip(counts(after)) {

@@ -3,7 +3,7 @@
 //! | key, after the group id 0 | value |
 //! | --- | --- |
 //! | `0x01` | the table; from feature level 5 on without its credentials |
-//! | `0x02 project 0x00` | an `AccessChange` with the project's keys, providers and quotas |
+//! | `0x02 project 0x00` | an `AccessChange` with the project's keys, providers, quotas and pools |
 //! | `0x02 project 0x00 subject` | an `AccessChange` with one revocation |
 
 use conclave_proto::internal::v1::{AccessChange, RevocationRecord};

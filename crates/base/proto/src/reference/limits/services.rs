@@ -6,6 +6,7 @@ use super::source::Unit::*;
 pub(super) const SECTIONS: &[Section] = &[
     HOST_SHARES,
     POOLS_AND_FULL_QUEUES,
+    SIGNAL_LINKS,
     HISTORY_AND_ARCHIVES,
     SQL,
     TABLES,
@@ -54,9 +55,32 @@ const POOLS_AND_FULL_QUEUES: Section = Section {
                 ("pools.rs", "MAX_POOLS_OF_OPENER", Count, "pools of any other participant, for each room pattern"),
             ],
         ),
+        ("replication/cluster", &[("access/change.rs", "MAX_POOL_SETTINGS", Count, "a project's pools with settings")]),
+        (
+            "server/access",
+            &[("manage/pools.rs", "MAX_LIMIT", Count, "a pool's `concurrency`, `per_group` and `per_second`")],
+        ),
         ("server/gateway", &[("worker_pools.rs", "MAX_REQUEST_BYTES", Bytes, "a worker's request")]),
         ("server/room", &[("queue/send.rs", "MAX_DROPS", Count, "items that one send drops from a full queue")]),
     ],
+};
+
+const SIGNAL_LINKS: Section = Section {
+    title: "Links that signal a job",
+    notes: &[],
+    crates: &[(
+        "server/gateway",
+        &[
+            (
+                "auth/signal_urls.rs",
+                "DEFAULT_TTL_MS",
+                Time,
+                "default life of a link, unless the credential ends sooner",
+            ),
+            ("auth/signal_urls.rs", "MAX_TTL_MS", Time, "longest life of a link"),
+            ("auth/signal_urls.rs", "MAX_VALUE_BYTES", Bytes, "the value of a link's signal"),
+        ],
+    )],
 };
 
 const HISTORY_AND_ARCHIVES: Section = Section {

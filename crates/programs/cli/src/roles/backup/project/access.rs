@@ -1,4 +1,4 @@
-//! Brings back what the cluster table held for a project: revocations, quotas, API keys and identity providers.
+//! Brings back what the cluster table held for a project: revocations, quotas, pools, API keys and identity providers.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use anyhow::Result;
 use conclave_cluster::access::{ChangeAccess, is_revoked_or_expired};
 use conclave_cluster::{ClusterTable, MetaClientError, MetaCommand};
 use conclave_proto::internal::v1::change_access::Change;
-use conclave_proto::internal::v1::{AccessChange, ApiKeyRecord, ProviderRecord};
+use conclave_proto::internal::v1::{AccessChange, ApiKeyRecord, ChangePool, ProviderRecord};
 use conclave_proto::v1::ApiKeyFormat;
 use conclave_types::{Clock, ProjectId};
 
@@ -48,7 +48,7 @@ impl Access<'_> {
         Ok(())
     }
 
-    /// Returns a warning for each quota, key and provider that did not come back.
+    /// Returns a warning for each quota, pool, key and provider that did not come back.
     pub async fn restore_settings(&self, arguments: &RestoreProjectArgs) -> Result<Vec<String>> {
         let [saved, present] = [&self.saved, &*self.target.table].map(|table| table.access.of(self.project));
         let consented = |change| if arguments.with_keys { Ok(change) } else { Err("add --with-keys") };
@@ -57,6 +57,12 @@ impl Access<'_> {
             saved.quotas.iter().filter(|(subject, _)| !self.is_same_life() && !present.quotas.contains_key(*subject))
         {
             changes.push((format!("quota of {subject}"), Ok(Change::PutQuota(quota.clone()))));
+        }
+        for (name, pool) in
+            saved.pools.iter().filter(|(name, _)| !self.is_same_life() && !present.pools.contains_key(*name))
+        {
+            let change = ChangePool { settings: Some(pool.clone()), fields: pool.set_fields() };
+            changes.push((format!("configuration of {name}"), Ok(Change::Pool(change))));
         }
         for (id, provider) in saved.providers.iter().filter(|(id, _)| !present.providers.contains_key(*id)) {
             let record = ProviderRecord { id: id.clone(), settings: Some((**provider).clone()) };
