@@ -50,12 +50,9 @@ pub async fn consume(core: Arc<Core>, caller: Caller, headers: HeaderMap, body: 
         crate::room_lives::check(&core, &caller).await?;
         let account = core.metering.connect(&caller, method, &start.name)?;
         let onward = caller.onward(&headers).with_stream_id(core.jitter.number());
-        let links = Links::new(
-            core.clone(),
-            onward,
-            caller.footprint.clone(),
-            framed(&DrawItemsRequest { start: Some(start.clone()), ..Default::default() }),
-        );
+        let table_revision = core.router.map().map_or(0, |map| map.revision);
+        let first = DrawItemsRequest { start: Some(start.clone()), table_revision, ..Default::default() };
+        let links = Links::new(core.clone(), onward, caller.footprint.clone(), framed(&first));
         let ended = deliver(&core, &start, links, &*account, &mut client).await;
         ended.inspect_err(|status| note_failure(&*account, method, &start.name, status))
     };

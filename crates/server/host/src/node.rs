@@ -207,7 +207,7 @@ impl Host {
             unopened: RwLock::default(),
             rebuilds: AtomicU64::new(0),
             admission: Arc::default(),
-            pools: Arc::default(),
+            pools: Arc::new(crate::pools::Pools::new(cluster.table(), hosts.clone())),
             backup_pauses: Default::default(),
             token: options.token.clone(),
             known_claims: Default::default(),
@@ -216,9 +216,10 @@ impl Host {
         });
         let (tasks, serve, keep) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
 
+        let workers = Arc::new(Workers::new(blocking));
         let parts = Arc::new(ShardParts {
             engine: engine.clone(),
-            workers: Arc::new(Workers::new(blocking)),
+            workers: workers.clone(),
             leader_tasks: options
                 .version_interval
                 .map(autosave::task)
@@ -274,6 +275,10 @@ impl Host {
         host.spawn_maintenance(blocking);
         let Serving { memory, disk_shares, shards, .. } = &*host.serving;
         host.tasks.spawn(host.keep.clone().run_until_cancelled_owned(memory.clone().end_stalled_responses()));
+        let memory = memory.clone();
+        let trimming = async move { workers.residents().trim_regularly(&memory, blocking).await };
+        host.tasks.spawn(host.keep.clone().run_until_cancelled_owned(trimming));
+        host.tasks.spawn(host.keep.clone().run_until_cancelled_owned(host.serving.pools.clone().follow_settings()));
         let sharing = disk_shares.clone().run(shards.clone(), hosts, blocking);
         host.tasks.spawn(host.keep.clone().run_until_cancelled_owned(sharing));
         Ok(host)

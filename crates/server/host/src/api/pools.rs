@@ -1,8 +1,14 @@
-//! Implements `HostPoolService`, with which gateways serve `PoolService`.
+//! Implements `HostPoolService`, with which gateways serve `PoolService`, and `PermitService` for other hosts.
+
+use std::time::Duration;
 
 use conclave_auth::{AccessibleRooms, Claims};
+use conclave_cluster::proof;
 use conclave_proto::internal::v1::host_pool_service_server::HostPoolService;
-use conclave_proto::internal::v1::{DrawItemsRequest, DrawItemsResponse, SurveyPoolResponse};
+use conclave_proto::internal::v1::permit_service_server::PermitService;
+use conclave_proto::internal::v1::{
+    DrawItemsRequest, DrawItemsResponse, ExchangePermitsRequest, ExchangePermitsResponse, SurveyPoolResponse,
+};
 use conclave_proto::methods::Call;
 use conclave_proto::resource::parse_pool;
 use conclave_proto::v1::{ErrorReason, GetPoolRequest};
@@ -17,10 +23,15 @@ use crate::faults::Fault;
 use crate::memory::CONNECTION_BYTES;
 use crate::pools::Selection;
 use crate::pools::draw::Draw;
+use crate::pools::limits::keeper;
 use crate::pools::seat::Seat;
 use crate::queues::admission;
 use crate::queues::consume::{ClientStreamIdentity, default_consumer_name};
 use crate::scope::{self, Resource};
+
+/// Time for which a new stream waits for the cluster table that its gateway has. A worker that starts after a change of
+/// its pool's settings thus finds them.
+const TABLE_TIME: Duration = Duration::from_secs(1);
 
 #[tonic::async_trait]
 impl HostPoolService for PublicApi {
@@ -33,8 +44,12 @@ impl HostPoolService for PublicApi {
         let claims = self.serving.claims(request.metadata())?;
         let name = self.serving.read_or_generate_stream_name(request.metadata())?;
         let mut grants = request.into_inner();
-        let start = grants.message().await?.and_then(|first| first.start).unwrap_or_default();
+        let DrawItemsRequest { start, table_revision, .. } = grants.message().await?.unwrap_or_default();
+        let start = start.unwrap_or_default();
         let selection = select(&claims, &start, &start.rooms)?;
+        let mut table = self.serving.table.clone();
+        let is_current = table.wait_for(|table| table.as_ref().is_some_and(|table| table.revision.0 >= table_revision));
+        let _ = tokio::time::timeout(TABLE_TIME, is_current).await;
         let stream = ClientStreamIdentity { name: name.clone(), is_resumed: true };
         let unnamed = || default_consumer_name(&claims.participant, &name);
         let asked = admission::consume(
@@ -67,6 +82,24 @@ impl HostPoolService for PublicApi {
         let claims = self.serving.claims(request.metadata())?;
         let selection = select(&claims, request.get_ref(), &request.get_ref().rooms)?;
         Ok(Response::new(self.serving.pools.open(selection, &claims, &self.serving.memory).await?.survey().await?))
+    }
+}
+
+#[tonic::async_trait]
+impl PermitService for PublicApi {
+    type ExchangePermitsStream = ReceiverStream<Result<ExchangePermitsResponse, Status>>;
+
+    async fn exchange_permits(
+        &self,
+        request: Request<Streaming<ExchangePermitsRequest>>,
+    ) -> Result<Response<Self::ExchangePermitsStream>, Status> {
+        proof::check(&self.serving.token, request.metadata())?;
+        let mut requests = request.into_inner();
+        let ExchangePermitsRequest { project, queue, .. } = requests.message().await?.unwrap_or_default();
+        let pool = (project.parse().map_err(Fault::from)?, queue.parse().map_err(Fault::from)?);
+        let (responses, body) = mpsc::channel(1);
+        tokio::spawn(keeper::accept(&self.serving, pool, requests, responses).await?);
+        Ok(Response::new(ReceiverStream::new(body)))
     }
 }
 

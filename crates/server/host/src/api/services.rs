@@ -10,6 +10,7 @@ use conclave_proto::internal::v1::bundle_service_server::BundleServiceServer;
 use conclave_proto::internal::v1::consumer_service_server::ConsumerServiceServer;
 use conclave_proto::internal::v1::directory_service_server::DirectoryServiceServer;
 use conclave_proto::internal::v1::host_pool_service_server::HostPoolServiceServer;
+use conclave_proto::internal::v1::permit_service_server::PermitServiceServer;
 use conclave_proto::internal::v1::room_key_lookup_service_server::RoomKeyLookupServiceServer;
 use conclave_proto::internal::v1::room_lives_service_server::RoomLivesServiceServer;
 use conclave_proto::methods::{Call, Kind};
@@ -32,6 +33,7 @@ use super::encoded::{self, BytesCodec, Start};
 use super::handler::StreamHandler;
 use super::shed::Shed;
 use crate::events::feed::Element;
+use crate::pools::limits;
 use crate::serving::Serving;
 
 /// Bytes allowed for a message's other fields, in addition to a body of maximum size.
@@ -51,6 +53,7 @@ pub fn add_services(routes: Routes, serving: Arc<Serving>) -> Routes {
     add_public_services(routes, &api, max_calls)
         .add_service(BundleServiceServer::new(Bundles::new(api.clone(), max_calls)))
         .add_service(CountOutput(Shed::new(HostPoolServiceServer::new(api.clone()), max_calls), memory.clone()))
+        .add_service(PermitServiceServer::new(api.clone()).max_decoding_message_size(limits::MAX_MESSAGE_BYTES))
         .add_service(Shed::new(consumers, MAX_UNARY_CALLS))
         .add_service(Shed::new(DirectoryServiceServer::new(api.clone()), MAX_UNARY_CALLS))
         .add_service(Shed::new(RoomLivesServiceServer::new(api.clone()), MAX_UNARY_CALLS))

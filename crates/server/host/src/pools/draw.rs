@@ -6,8 +6,8 @@ use std::time::Duration;
 use conclave_auth::Claims;
 use conclave_proto::internal::v1::{DrawItemsRequest, DrawItemsResponse, DrawReport};
 use conclave_proto::v1::{ConsumePoolRequest, ConsumePoolResponse, ErrorReason, PoolDelivery};
-use conclave_room::operation::LeaseItems;
-use conclave_room::{DeliveredItem, Receiver, read};
+use conclave_room::operation::{InheritRetries, LeaseItems};
+use conclave_room::{Command, DeliveredItem, Origin, Receiver, Retries, read};
 use conclave_room_wire::items;
 use conclave_telemetry::trace;
 use conclave_types::limits::MAX_BATCH_ITEMS;
@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
 use super::feed::Room;
-use super::seat::{OFFER_TIME, Offer, Reservation, Seat};
+use super::seat::{Ending, OFFER_TIME, Offer, Reservation, Seat};
 use super::suspects::Suspects;
 use crate::faults::{self, Fault};
 use crate::queues::consume::{Consume, HELD_PAGE, MAX_WINDOW};
@@ -31,6 +31,8 @@ use crate::wall_times::convert_response;
 const RESPONSE_BYTES: usize = 512 << 10;
 /// Pause after a lease has failed, because the same room may be next again.
 const FAILURE_PAUSE: Duration = Duration::from_millis(20);
+/// Time for which a lease with an unknown outcome keeps its permit. The leadership ends long before.
+const UNKNOWN_LEASE_TIME: Duration = Duration::from_secs(10);
 
 pub struct Draw {
     pub seat: Seat,
@@ -110,11 +112,19 @@ impl Draw {
 
     async fn lease(&self, mut reserved: Reservation<'_>) -> (Arc<Room>, Vec<DeliveredItem>) {
         let (room, participant) = (reserved.room.clone(), self.claims.participant.clone());
+        let mut permit = None;
+        if let Some(permits) = reserved.permits.take() {
+            permit = permits.take(&room, reserved.count as u32).await;
+            if permit.is_none() {
+                reserved.ending = Ending::NoPermit;
+                return (room, Vec::new());
+            }
+        }
         let operation = LeaseItems {
             room: room.uid,
             queue: self.asked.queue.clone(),
             create: false,
-            max_items: reserved.count as u32,
+            max_items: permit.as_ref().map_or(reserved.count as u32, |permit| permit.count),
             lease_ms: self.asked.lease_ms,
             consumer: self.asked.consumer.clone(),
             receiver: Receiver::Consumer { participant: participant.clone() },
@@ -122,13 +132,30 @@ impl Draw {
             take: false,
             window: MAX_WINDOW,
         };
-        let Ok((delivered, _)) = propose_lease(&room.led.leading, participant, operation.into()).await else {
+        // The commands of a room keep their order, so the lease finds the settings.
+        let lease = propose_lease(&room.led.leading, participant, operation.into());
+        let delivered = match futures::future::join(self.pass_on_retries(&room, reserved.retries), lease).await {
+            ((), Ok((delivered, _))) => delivered,
             // The room is deleted, or has another leader, which sends what was leased.
-            tokio::time::sleep(FAILURE_PAUSE).await;
-            return (room, Vec::new());
+            ((), Err(fault)) => {
+                if permit.is_some() && fault.reason == ErrorReason::OutcomeUnknown {
+                    let _ = tokio::time::timeout(UNKNOWN_LEASE_TIME, room.led.leading.ended.cancelled()).await;
+                }
+                tokio::time::sleep(FAILURE_PAUSE).await;
+                return (room, Vec::new());
+            }
         };
-        reserved.was_in_vain = delivered.is_empty();
+        permit.iter_mut().for_each(|permit| permit.started = delivered.len() as u32);
+        reserved.ending = if delivered.is_empty() { Ending::InVain } else { Ending::Proposed };
         (room, delivered)
+    }
+
+    async fn pass_on_retries(&self, room: &Room, retries: Option<Retries>) {
+        let Some(retries) = retries else { return };
+        let operation = InheritRetries { room: room.uid, queue: self.asked.queue.clone(), retries }.into();
+        // If this fails, so does the lease.
+        let _ =
+            room.led.leading.proposer.propose_when_queue_has_space(Command { origin: Origin::Host, operation }).await;
     }
 
     async fn count_leases(&self, unsent: &mut Unsent, suspects: &mut Suspects) -> Result<(), Fault> {

@@ -11,8 +11,9 @@ use conclave_types::{ProjectId, QueueName, RoomName, RoomUid};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::Led;
-use super::pool::Pool;
+use super::limits::keeper::Keepers;
+use super::turns::group_of;
+use super::{Led, Selection};
 use crate::faults::Fault;
 use crate::shard::broken;
 
@@ -21,8 +22,25 @@ const SCAN_STEP: usize = 64;
 /// Number of remembered rooms at which all are forgotten.
 const MAX_KNOWN_ROOMS: usize = 1_024;
 
+/// Follows the queues of a selection: a pool, or the permits of a limited one.
+pub trait Follower: Send + Sync {
+    fn selection(&self) -> &Selection;
+
+    fn add_shard(&self, led: &Arc<Led>);
+
+    fn mark_scanned(&self, led: &Arc<Led>);
+
+    fn remove_shard(&self, led: &Arc<Led>);
+
+    /// Takes a queue that has items.
+    fn update(&self, room: &Arc<Room>, view: QueueView);
+
+    fn remove(&self, led: &Led, room: RoomUid);
+}
+
 #[derive(Default)]
 pub struct PoolFeed {
+    pub keepers: Keepers,
     fed: Mutex<Fed>,
     wake: Notify,
 }
@@ -31,13 +49,13 @@ pub struct PoolFeed {
 struct Fed {
     pools: BTreeMap<QueueName, BTreeMap<ProjectId, PoolsByPrefix>>,
     /// No list is empty.
-    unscanned: BTreeMap<ProjectId, VecDeque<Arc<Pool>>>,
+    unscanned: BTreeMap<ProjectId, VecDeque<Arc<dyn Follower>>>,
     changed: BTreeSet<(RoomUid, QueueName)>,
 }
 
 /// Pools by their [`prefix`], so that a change costs nothing for the pools of other rooms.
 #[derive(Default)]
-struct PoolsByPrefix(BTreeMap<String, Vec<Arc<Pool>>>);
+struct PoolsByPrefix(BTreeMap<String, Vec<Arc<dyn Follower>>>);
 
 /// A room of a led shard.
 pub struct Room {
@@ -47,6 +65,7 @@ pub struct Room {
     pub name: RoomName,
     /// The application's id, from which the libraries have derived the name.
     pub id: String,
+    pub group: Option<Arc<str>>,
 }
 
 impl PoolFeed {
@@ -81,7 +100,7 @@ impl PoolFeed {
 
 impl Fed {
     /// Takes the next pool to scan, from the project that follows `last`.
-    fn next_unscanned(&mut self, last: Option<&ProjectId>) -> Option<Arc<Pool>> {
+    fn next_unscanned(&mut self, last: Option<&ProjectId>) -> Option<Arc<dyn Follower>> {
         let later = self.unscanned.keys().find(|project| Some(*project) > last);
         let project = later.or(self.unscanned.keys().next())?.clone();
         let pool = self.unscanned.get_mut(&project)?.pop_front();
@@ -92,7 +111,7 @@ impl Fed {
 
 impl PoolsByPrefix {
     /// Returns the pools that may include the room.
-    fn of(&self, room: &RoomName) -> Vec<Arc<Pool>> {
+    fn of(&self, room: &RoomName) -> Vec<Arc<dyn Follower>> {
         let name = room.as_str();
         (0..=name.len()).filter_map(|end| self.0.get(name.get(..end)?)).flatten().cloned().collect()
     }
@@ -107,40 +126,43 @@ pub fn prefix(rooms: &AccessibleRooms) -> &str {
     }
 }
 
-pub fn connect(led: &Arc<Led>, pool: &Arc<Pool>) {
+pub fn connect(led: &Arc<Led>, pool: Arc<dyn Follower>) {
     pool.add_shard(led);
     let mut fed = led.leading.pools.fed.lock();
-    let projects = fed.pools.entry(pool.selection.queue.clone()).or_default();
-    let (project, prefix) = (&pool.selection.project, prefix(&pool.selection.rooms));
+    let projects = fed.pools.entry(pool.selection().queue.clone()).or_default();
+    let (project, prefix) = (&pool.selection().project, prefix(&pool.selection().rooms));
     projects.entry(project.clone()).or_default().0.entry(prefix.to_owned()).or_default().push(pool.clone());
     let unscanned = fed.unscanned.entry(project.clone()).or_default();
     // The workers of a whole project do not wait for the pools of its users.
     if prefix.is_empty() {
-        unscanned.push_front(pool.clone())
+        unscanned.push_front(pool)
     } else {
-        unscanned.push_back(pool.clone())
+        unscanned.push_back(pool)
     }
     led.leading.pools.wake.notify_one();
 }
 
-pub fn disconnect(led: &Arc<Led>, pool: &Arc<Pool>) {
+pub fn disconnect(led: &Arc<Led>, pool: &dyn Follower) {
     pool.remove_shard(led);
     let mut fed = led.leading.pools.fed.lock();
-    fed.unscanned.entry(pool.selection.project.clone()).or_default().retain(|other| !Arc::ptr_eq(other, pool));
+    fed.unscanned
+        .entry(pool.selection().project.clone())
+        .or_default()
+        .retain(|other| !std::ptr::addr_eq(&**other, pool));
     fed.unscanned.retain(|_, pools| !pools.is_empty());
-    let projects = fed.pools.entry(pool.selection.queue.clone()).or_default();
-    let PoolsByPrefix(prefixes) = projects.entry(pool.selection.project.clone()).or_default();
-    let prefix = prefix(&pool.selection.rooms);
+    let projects = fed.pools.entry(pool.selection().queue.clone()).or_default();
+    let PoolsByPrefix(prefixes) = projects.entry(pool.selection().project.clone()).or_default();
+    let prefix = prefix(&pool.selection().rooms);
     let siblings = prefixes.entry(prefix.to_owned()).or_default();
-    siblings.retain(|other| !Arc::ptr_eq(other, pool));
+    siblings.retain(|other| !std::ptr::addr_eq(&**other, pool));
     if siblings.is_empty() {
         prefixes.remove(prefix);
     }
     if prefixes.is_empty() {
-        projects.remove(&pool.selection.project);
+        projects.remove(&pool.selection().project);
     }
     if projects.is_empty() {
-        fed.pools.remove(&pool.selection.queue);
+        fed.pools.remove(&pool.selection().queue);
     }
 }
 
@@ -151,11 +173,11 @@ pub async fn run(led: &Arc<Led>) {
         let next_unscanned = |last: Option<&ProjectId>| led.leading.pools.fed.lock().next_unscanned(last);
         let mut last = None;
         while let Some(pool) = next_unscanned(last.as_ref()) {
-            last = Some(pool.selection.project.clone());
-            match reader.scan(&pool).await {
+            last = Some(pool.selection().project.clone());
+            match reader.scan(&*pool).await {
                 Ok(()) => pool.mark_scanned(led),
                 // The error is logged. Without this shard, the pool's backlog cannot be read.
-                Err(_) => disconnect(led, &pool),
+                Err(_) => disconnect(led, &*pool),
             }
         }
         reader.pass_on_changes();
@@ -168,8 +190,8 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    async fn scan(&mut self, pool: &Pool) -> Result<(), Fault> {
-        let (shard, selection) = (&self.led.shard, &pool.selection);
+    async fn scan(&mut self, pool: &dyn Follower) -> Result<(), Fault> {
+        let (shard, selection) = (&self.led.shard, pool.selection());
         let slots = match &selection.rooms {
             AccessibleRooms::One(room) => vec![conclave_placement::slot(&selection.project, room)],
             _ => shard.slots_of(&selection.project).await?,
@@ -181,7 +203,7 @@ impl Reader<'_> {
             let rooms = rooms.map_err(broken)?;
             after = rooms.get(SCAN_STEP - 1).map(|last| (last.uid.slot, last.name.clone()));
             for record in rooms.into_iter().filter(|record| selection.rooms.include(record.name.as_str())) {
-                if let Some(view) = self.queue(record.uid, &selection.queue) {
+                if let Some(view) = read_queue(self.led, record.uid, &selection.queue) {
                     pool.update(&self.room(record), view);
                 }
             }
@@ -207,10 +229,11 @@ impl Reader<'_> {
                     projects.values().flat_map(|pools| pools.0.values().flatten()).cloned().collect()
                 }
             };
-            let found = room.filter(|_| !pools.is_empty()).and_then(|room| Some((room, self.queue(uid, &queue)?)));
+            let found =
+                room.filter(|_| !pools.is_empty()).and_then(|room| Some((room, read_queue(self.led, uid, &queue)?)));
             for pool in pools {
                 match &found {
-                    Some((room, view)) if pool.selection.rooms.include(room.name.as_str()) => {
+                    Some((room, view)) if pool.selection().rooms.include(room.name.as_str()) => {
                         pool.update(room, view.clone())
                     }
                     _ => pool.remove(self.led, uid),
@@ -232,14 +255,15 @@ impl Reader<'_> {
     }
 
     fn room(&self, RoomRecord { uid, project, name, mut annotations, .. }: RoomRecord) -> Arc<Room> {
-        Arc::new(Room { led: self.led.clone(), uid, project, name, id: annotations.remove("id").unwrap_or_default() })
+        let (id, group) = (annotations.remove("id").unwrap_or_default(), group_of(&name).map(Into::into));
+        Arc::new(Room { led: self.led.clone(), uid, project, name, id, group })
     }
+}
 
-    /// Returns a queue that has items. An unreadable one is logged and skipped, so that it stops no other room.
-    fn queue(&self, room: RoomUid, queue: &QueueName) -> Option<QueueView> {
-        let (tables, shard) = (self.led.shard.tables(), self.led.shard.id());
-        let view = read::queue(&tables, shard, room, queue).map_err(broken).ok()??;
-        let has_items = view.ready + view.leased + view.delayed + view.grouped > 0;
-        (has_items && read::revision(&tables, shard, room).map_err(broken).ok()?.is_some()).then_some(view)
-    }
+/// Returns a queue that has items. An unreadable one is logged and skipped, so that it stops no other room.
+pub fn read_queue(led: &Led, room: RoomUid, queue: &QueueName) -> Option<QueueView> {
+    let (tables, shard) = (led.shard.tables(), led.shard.id());
+    let view = read::queue(&tables, shard, room, queue).map_err(broken).ok()??;
+    let has_items = view.ready + view.leased + view.delayed + view.grouped > 0;
+    (has_items && read::revision(&tables, shard, room).map_err(broken).ok()?.is_some()).then_some(view)
 }

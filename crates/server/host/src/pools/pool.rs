@@ -13,8 +13,11 @@ use conclave_types::RoomUid;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::feed::Room;
+use super::feed::{Follower, Room};
+use super::limits::permits::Permits;
 use super::seat::SeatState;
+use super::settings::Settings;
+use super::turns::Turns;
 use super::{Led, Selection};
 use crate::faults::Fault;
 use crate::shard::broken;
@@ -32,7 +35,12 @@ pub(super) struct PoolState {
     pub members: BTreeMap<RoomUid, Member>,
     /// Has every room with something to lease, and may have others. Each entry has the number of its member, so that
     /// a room that has left and come back does not get two turns.
-    pub turns: VecDeque<(RoomUid, u64)>,
+    pub turns: Turns<(RoomUid, u64)>,
+    /// The rooms whose permits have come. They have had their turn at the keeper, so they go first.
+    pub admitted: VecDeque<RoomUid>,
+    pub settings: Settings,
+    /// Set if the pool has limits.
+    pub permits: Option<Arc<Permits>>,
     pub seats: BTreeMap<u64, SeatState>,
     /// Numbers members, their versions, and seats.
     pub counter: u64,
@@ -49,11 +57,19 @@ pub(super) struct Member {
     /// Number of items in leases that are proposed.
     pub reserved: u64,
     pub has_turn: bool,
+    pub awaits_permit: bool,
 }
 
 impl Member {
     pub fn unreserved(&self) -> u64 {
-        self.available.saturating_sub(self.reserved)
+        if self.awaits_permit { 0 } else { self.available.saturating_sub(self.reserved) }
+    }
+
+    /// Gives the room a turn if it has something to lease, and none yet.
+    pub fn enter(&mut self, turns: &mut Turns<(RoomUid, u64)>) {
+        if self.unreserved() > 0 && !std::mem::replace(&mut self.has_turn, true) {
+            turns.push(self.room.group.as_ref(), (self.room.uid, self.number));
+        }
     }
 }
 
@@ -66,26 +82,28 @@ impl Pool {
         !self.state.lock().seats.is_empty()
     }
 
-    pub fn add_shard(&self, led: &Arc<Led>) {
-        self.state.lock().shards.push((led.clone(), false));
+    pub fn settings(&self) -> Settings {
+        self.state.lock().settings
     }
 
-    pub fn mark_scanned(&self, led: &Arc<Led>) {
-        for (other, is_scanned) in &mut self.state.lock().shards {
-            *is_scanned |= Arc::ptr_eq(other, led);
+    pub fn configure(&self, settings: Settings, permits: Option<Arc<Permits>>) {
+        let mut state = self.state.lock();
+        (state.settings, state.permits) = (settings, permits);
+        if state.permits.is_none() {
+            for room in Vec::from_iter(state.members.keys().copied()) {
+                state.end_wait(room);
+            }
         }
-        self.scanned.notify_waiters();
     }
 
-    pub fn remove_shard(&self, led: &Arc<Led>) {
-        let PoolState { shards, members, seats, .. } = &mut *self.state.lock();
-        shards.retain(|(other, _)| !Arc::ptr_eq(other, led));
-        members.retain(|_, member| !Arc::ptr_eq(&member.room.led, led));
-        for seat in seats.values_mut() {
-            seat.held.retain(|room, _| members.contains_key(room));
-            seat.wake.notify_one();
+    /// Tells the workers that a room has permits. Returns false if none of them can use any.
+    pub fn admit(&self, room: RoomUid) -> bool {
+        let mut state = self.state.lock();
+        let is_usable = !state.seats.is_empty() && state.members.get(&room).is_some_and(|member| member.available > 0);
+        if state.end_wait(room) && is_usable {
+            state.admitted.push_back(room);
         }
-        self.scanned.notify_waiters();
+        is_usable
     }
 
     pub async fn wait_for_scans(&self) {
@@ -98,7 +116,64 @@ impl Pool {
         }
     }
 
-    pub fn update(&self, room: &Arc<Room>, view: QueueView) {
+    /// The cost grows with the number of rooms that have items.
+    pub async fn survey(&self) -> Result<SurveyPoolResponse, Fault> {
+        let (shards, members): (_, Vec<_>) = {
+            let state = self.state.lock();
+            if !state.shards.iter().all(|(_, is_scanned)| *is_scanned) {
+                return Err(Fault::no_leader());
+            }
+            let shards = state.shards.iter().map(|(led, _)| u32::from(led.shard.id().0)).collect();
+            (shards, state.members.values().map(|member| (member.room.clone(), member.view.clone())).collect())
+        };
+        let mut sum = GetPoolResponse::default();
+        for (room, view) in members {
+            sum.include(GetPoolResponse::of_room(backlog(&room, &view)?));
+            tokio::task::coop::consume_budget().await;
+        }
+        Ok(SurveyPoolResponse { shards, pool: Some(sum) })
+    }
+}
+
+impl PoolState {
+    /// Returns true if the room has waited for a permit.
+    fn end_wait(&mut self, room: RoomUid) -> bool {
+        let Some(member) = self.members.get_mut(&room).filter(|member| member.awaits_permit) else { return false };
+        member.awaits_permit = false;
+        member.enter(&mut self.turns);
+        self.seats.values_mut().for_each(|seat| seat.note_change(member, false));
+        true
+    }
+}
+
+impl Follower for Pool {
+    fn selection(&self) -> &Selection {
+        &self.selection
+    }
+
+    fn add_shard(&self, led: &Arc<Led>) {
+        self.state.lock().shards.push((led.clone(), false));
+    }
+
+    fn mark_scanned(&self, led: &Arc<Led>) {
+        for (other, is_scanned) in &mut self.state.lock().shards {
+            *is_scanned |= Arc::ptr_eq(other, led);
+        }
+        self.scanned.notify_waiters();
+    }
+
+    fn remove_shard(&self, led: &Arc<Led>) {
+        let PoolState { shards, members, seats, .. } = &mut *self.state.lock();
+        shards.retain(|(other, _)| !Arc::ptr_eq(other, led));
+        members.retain(|_, member| !Arc::ptr_eq(&member.room.led, led));
+        for seat in seats.values_mut() {
+            seat.held.retain(|room, _| members.contains_key(room));
+            seat.wake.notify_one();
+        }
+        self.scanned.notify_waiters();
+    }
+
+    fn update(&self, room: &Arc<Room>, view: QueueView) {
         let PoolState { members, turns, seats, counter, .. } = &mut *self.state.lock();
         if room.led.leading.ended.is_cancelled() {
             return;
@@ -119,16 +194,15 @@ impl Pool {
                 available,
                 reserved: 0,
                 has_turn: false,
+                awaits_permit: false,
             },
         };
-        if member.unreserved() > 0 && !std::mem::replace(&mut member.has_turn, true) {
-            turns.push_back((room.uid, member.number));
-        }
+        member.enter(turns);
         seats.values_mut().for_each(|seat| seat.note_change(&member, has_unknown_leases));
         members.insert(room.uid, member);
     }
 
-    pub fn remove(&self, led: &Led, room: RoomUid) {
+    fn remove(&self, led: &Led, room: RoomUid) {
         let PoolState { members, turns, seats, .. } = &mut *self.state.lock();
         if led.leading.ended.is_cancelled() || members.remove(&room).is_none() {
             return;
@@ -142,24 +216,6 @@ impl Pool {
         if turns.len() > 2 * members.len() {
             turns.retain(|(room, number)| members.get(room).is_some_and(|member| member.number == *number));
         }
-    }
-
-    /// The cost grows with the number of rooms that have items.
-    pub async fn survey(&self) -> Result<SurveyPoolResponse, Fault> {
-        let (shards, members): (_, Vec<_>) = {
-            let state = self.state.lock();
-            if !state.shards.iter().all(|(_, is_scanned)| *is_scanned) {
-                return Err(Fault::no_leader());
-            }
-            let shards = state.shards.iter().map(|(led, _)| u32::from(led.shard.id().0)).collect();
-            (shards, state.members.values().map(|member| (member.room.clone(), member.view.clone())).collect())
-        };
-        let mut sum = GetPoolResponse::default();
-        for (room, view) in members {
-            sum.include(GetPoolResponse::of_room(backlog(&room, &view)?));
-            tokio::task::coop::consume_budget().await;
-        }
-        Ok(SurveyPoolResponse { shards, pool: Some(sum) })
     }
 }
 

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_room::Retries;
 use conclave_types::RoomUid;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::feed::Room;
+use super::limits::permits::Permits;
 use super::pace::Pace;
 use super::pool::{Member, Pool, PoolState};
 
@@ -64,9 +66,21 @@ pub struct Reservation<'a> {
     seat: &'a Seat,
     pub room: Arc<Room>,
     pub count: u64,
+    /// The pool's retry settings, if the queue does not have them yet.
+    pub retries: Option<Retries>,
+    /// Set if the lease needs a permit.
+    pub permits: Option<Arc<Permits>>,
     version: u64,
-    /// Set it if the lease has brought nothing.
-    pub was_in_vain: bool,
+    pub ending: Ending,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Ending {
+    /// The lease has brought items, or has failed.
+    Proposed,
+    /// The lease has brought nothing.
+    InVain,
+    NoPermit,
 }
 
 impl SeatState {
@@ -171,21 +185,40 @@ impl Seat {
 
     /// Divides a grant among the rooms whose turn it is. A room with more items goes to the end.
     pub fn reserve(&self, mut grant: u64) -> Vec<Reservation<'_>> {
-        let PoolState { members, turns, seats, .. } = &mut *self.pool.state.lock();
-        let (seat, mut reservations) = (seats.entry(self.number).or_default(), Vec::new());
+        let PoolState { members, turns, admitted, seats, settings, permits, .. } = &mut *self.pool.state.lock();
+        let (seat, mut reservations) = (seats.entry(self.number).or_default(), Vec::<Reservation<'_>>::new());
         seat.offered = None;
         let turn = seat.pace.items_per_turn(seat.held.values().filter_map(|held| held.delivered));
-        for rooms_left in (1..=turns.len() as u64).rev() {
-            let Some((uid, number)) = turns.pop_front_if(|_| grant > 0) else { break };
-            let Some(member) = members.get_mut(&uid).filter(|member| member.number == number) else { continue };
+        for rooms_left in (1..=(admitted.len() + turns.len()) as u64).rev() {
+            if grant == 0 {
+                break;
+            }
+            let member = match admitted.pop_front() {
+                Some(uid) => members.get_mut(&uid),
+                None => turns.pop().and_then(|(uid, number)| {
+                    let member = members.get_mut(&uid).filter(|member| member.number == number)?;
+                    member.has_turn = false;
+                    Some(member)
+                }),
+            };
+            let Some(member) = member else { continue };
             let count = seat.may_take(member).min(grant.div_ceil(rooms_left).max(turn)).min(grant);
             grant -= count;
             member.reserved += count;
-            member.has_turn = member.unreserved() > 0;
-            turns.extend(member.has_turn.then_some((uid, number)));
-            if count > 0 {
-                let (room, version) = (member.room.clone(), member.version);
-                reservations.push(Reservation { seat: self, room, count, version, was_in_vain: false });
+            member.enter(turns);
+            // A room in a small group has several turns while a large group goes through its rooms.
+            match reservations.iter_mut().find(|earlier| earlier.room.uid == member.room.uid) {
+                Some(earlier) => earlier.count += count,
+                None if count == 0 => {}
+                None => reservations.push(Reservation {
+                    seat: self,
+                    room: member.room.clone(),
+                    count,
+                    retries: Some(settings.retries).filter(|retries| !member.view.settings.has_inherited(*retries)),
+                    permits: permits.clone(),
+                    version: member.version,
+                    ending: Ending::Proposed,
+                }),
             }
         }
         seat.reservations += reservations.len();
@@ -202,7 +235,7 @@ impl Drop for Seat {
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         let (pool, uid) = (&self.seat.pool, self.room.uid);
-        let PoolState { members, seats, .. } = &mut *pool.state.lock();
+        let PoolState { members, turns, admitted, seats, permits, .. } = &mut *pool.state.lock();
         let (member, mut own_and_later) = (members.get_mut(&uid), seats.range_mut(self.seat.number..));
         let Some((_, seat)) = own_and_later.next() else { return };
         seat.reservations -= 1;
@@ -212,11 +245,20 @@ impl Drop for Reservation<'_> {
             later.wake.notify_one();
         }
         let Some(member) = member else { return };
-        // Until the feed has read the queue again, the items count as gone.
         member.reserved = member.reserved.saturating_sub(self.count);
+        if self.ending == Ending::NoPermit {
+            member.awaits_permit = permits.as_ref().is_some_and(|permits| permits.is_waiting(&self.room));
+            if !member.awaits_permit {
+                admitted.push_back(uid);
+                member.enter(turns);
+                seats.values_mut().for_each(|seat| seat.note_change(member, false));
+            }
+            return;
+        }
+        // Until the feed has read the queue again, the items count as gone.
         member.available = member.available.saturating_sub(self.count);
         member.room.led.leading.pools.read_again(uid, &pool.selection.queue);
-        seat.held.entry(uid).or_default().refused_at = self.was_in_vain.then_some(self.version);
+        seat.held.entry(uid).or_default().refused_at = (self.ending == Ending::InVain).then_some(self.version);
         seat.uncounted.insert(uid);
     }
 }
