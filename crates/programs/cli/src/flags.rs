@@ -27,6 +27,7 @@ mod node;
 mod operator;
 mod parc;
 mod participants;
+mod pools;
 mod project;
 mod queue;
 mod recover;
@@ -63,7 +64,7 @@ pub use duration::{parse as parse_duration, written as written_duration};
 pub use events::{FollowArgs, StopConditionArgs};
 pub use files::{FileChoice, FileLimitsArgs, FilesCommand, Place, PutFilesArgs, SyncFilesArgs};
 pub use history::{HistoryCommand, ListEventsArgs};
-pub use jobs::{JobArgs, JobsCommand, PoolsCommand};
+pub use jobs::{JobArgs, JobsCommand, SignalArgs, SignalValue};
 pub use mailboxes::{MailboxArgs, MailboxesCommand, SendMailArgs};
 pub use memory::{ForgetArgs, IngestArgs, MemoryArgs, MemoryCommand};
 pub use mesh::MeshFlags;
@@ -73,6 +74,7 @@ pub use node::{LossFlags, NodeCommand, NodesArgs};
 pub use operator::{LeaderArgs, OperatorFlags, StatusArgs};
 pub use parc::{ImportArgs, ParcCommand};
 pub use participants::{AttachArgs, ParticipantsCommand};
+pub use pools::{ConfigurePoolArgs, PoolsCommand};
 pub use project::{
     ApiKeyFormat, ApiKeysCommand, CreateApiKeyArgs, ParticipantAccessCommand, ProjectFlags, ProjectsCommand,
     ProvidersCommand,
@@ -141,7 +143,7 @@ pub enum Command {
         #[command(subcommand)]
         command: RoomsCommand,
     },
-    /// Inspect the queues of one name in many rooms
+    /// Inspect and limit the queues of one name in many rooms
     #[command(alias = "pool")]
     Pools {
         #[command(flatten)]

@@ -18,6 +18,7 @@ pub(super) const ALIASES: &[(&str, &[&str])] = &[
     ("node", &["nodes", "hosts"]),
     ("node remove", &["delete"]),
     ("participants", &["participant"]),
+    ("pools configure", &["update"]),
     ("projects", &["project"]),
     ("providers", &["provider", "identity-providers", "identity-provider"]),
     ("providers put", &["update"]),

@@ -77,7 +77,7 @@ const VERBS: &[(&str, &str)] = &[
     ("node", "list delete"),
     ("parc", ""),
     ("participants", "list watch"),
-    ("pools", "get"),
+    ("pools", "list get update"),
     ("projects", "list create delete"),
     ("providers", "list update delete"),
     ("quota", "list update delete"),
