@@ -1,3 +1,6 @@
+mod limits;
+mod settings;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -48,10 +51,14 @@ async fn send(client: &Client, room: &str, count: usize) -> Result<()> {
     Ok(client.call(SendItemsRequest { parent, items, ..Default::default() }).await.map(drop)?)
 }
 
-async fn ack(client: &Client, got: &str) -> Result<()> {
+/// Returns the queue and the id of a delivery from [`Worker::got`].
+fn parse(got: &str) -> Result<(String, DeliveryId)> {
     let parts: Vec<_> = got.split([' ', '.']).collect();
-    let (parent, id) =
-        (format!("rooms/{}/queues/q", parts[0]), DeliveryId { item: parts[1].parse()?, attempt: parts[2].parse()? });
+    Ok((format!("rooms/{}/queues/q", parts[0]), DeliveryId { item: parts[1].parse()?, attempt: parts[2].parse()? }))
+}
+
+async fn ack(client: &Client, got: &str) -> Result<()> {
+    let (parent, id) = parse(got)?;
     Ok(client.call(AckDeliveriesRequest { parent, deliveries: vec![id], ..Default::default() }).await.map(drop)?)
 }
 
