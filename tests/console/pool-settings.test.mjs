@@ -81,7 +81,7 @@ test("another person's change is neither overwritten nor deleted unseen", async 
     await press(page, "Edit settings…");
     await field(dialog(page), "Jobs at once").fill("10");
     await raw.configurePool({ name, settings: { concurrency: 7 } });
-    for (const _ of [1, 2]) {
+    for (let presses = 0; presses < 2; presses++) {
         await field(dialog(page), "Jobs at once").press("Enter");
         await see(dialog(page), "have changed since you opened this form (Jobs at once: 7)");
     }

@@ -11,12 +11,11 @@ import { type ReactNode, useState } from "react";
 import { cli, formatDateTime, operands, paths, plural, raw, useCall, useRoom } from "../../data";
 import { Action, Empty, Facts, Link, Loaded, Panel, ValueView } from "../../ui";
 import { JobLink, partsOf } from "./JobLink";
+import { POLLED } from "./polling";
 import { SignalActions } from "./SignalActions";
 import { StateBadge } from "./StateBadge";
 import { Outcome, Steps, useSteps } from "./Steps";
 
-/** Jobs cause no events in the room. */
-export const POLLED = { everyMs: 2000 };
 export const PANEL_WIDTH = "420px";
 const ENDED = [JobState.COMPLETE, JobState.FAILED, JobState.CANCELLED];
 const MAX_NAMED_WAITS = 3;

@@ -4,12 +4,12 @@ import { type Job, JobState } from "conclave-client/api";
 import { ListChecks, SearchX } from "lucide-react";
 import type { ReactNode } from "react";
 
-import { cli, operands, plural, preview, usePages, useParam, useRoom } from "../../data";
+import { cli, operands, plural, preview, useParam, useRoom } from "../../data";
 import { Button, Card, type Column, Empty, Select, Split, Table } from "../../ui";
-import { JobPanel, PANEL_WIDTH, POLLED } from "./JobPanel";
+import { JobPanel, PANEL_WIDTH } from "./JobPanel";
+import { usePolledList } from "./polling";
 import { StateBadge } from "./StateBadge";
 
-const PAGE_SIZE = 500;
 const STATES = [
     { id: "", label: "All states" },
     ...["Waiting", "Running", "Parked", "Complete", "Failed", "Cancelled"].map((label) => ({
@@ -28,8 +28,7 @@ export function Jobs({ queue }: { queue: string }): ReactNode {
     const { room, parent } = useRoom();
     const [id, setId] = useParam("job");
     const [only, setOnly] = useParam("only");
-    const request = { parent: `${parent}/queues/${queue}`, pageSize: PAGE_SIZE };
-    const listed = usePages("listJobs", request, (page) => page.jobs, POLLED);
+    const listed = usePolledList("listJobs", `${parent}/queues/${queue}`, (page) => page.jobs);
     const rows = only ? listed.rows.filter(({ state }) => JobState[state]?.toLowerCase() === only) : listed.rows;
     const empty =
         listed.rows.length > 0 ? (

@@ -109,7 +109,9 @@ export function SignalActions({ job, steps, proposed, hasEnded }: Props): ReactN
             if (error instanceof OutcomeUnknown || isOutage(error)) throw error;
             setDraft((draft) => ({ ...draft, requestId: newRequestId() }));
             if (!(error instanceof RecordExists)) throw error;
-            throw new Error(`${job.id} has had the signal “${signal}” already, so yours was not given`);
+            throw new Error(`${job.id} has had the signal “${signal}” already, so yours was not given`, {
+                cause: error,
+            });
         }
     };
     const sign = async () => {

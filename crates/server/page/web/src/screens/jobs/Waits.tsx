@@ -4,12 +4,12 @@ import { type JobStep, JobStep_Kind as Kind } from "conclave-client/api";
 import { Hourglass } from "lucide-react";
 import type { ReactNode } from "react";
 
-import { setParams, usePages, useParam, useRoom } from "../../data";
+import { setParams, useParam, useRoom } from "../../data";
 import { Ago, Card, type Column, Empty, Filter, Split, Table } from "../../ui";
-import { JobPanel, PANEL_WIDTH, POLLED } from "./JobPanel";
+import { JobPanel, PANEL_WIDTH } from "./JobPanel";
+import { usePolledList } from "./polling";
 import { Awaited } from "./Steps";
 
-const PAGE_SIZE = 500;
 const COLUMNS: Column<JobStep>[] = [
     { title: "Job", className: "mono", cell: ({ job }) => job },
     { title: "Wait", wideOnly: true, cell: ({ name }) => name },
@@ -41,7 +41,7 @@ export function Waits({ tabs }: { tabs: ReactNode }): ReactNode {
     const [job] = useParam("job");
     const [wait] = useParam("wait");
     const [text, setText] = useParam("q");
-    const listed = usePages("listJobWaits", { parent, pageSize: PAGE_SIZE }, (page) => page.waits, POLLED);
+    const listed = usePolledList("listJobWaits", parent, (page) => page.waits);
     const matches = ({ job, name, signal, child }: JobStep) =>
         [job, name, signal, child].some((part) => part.toLowerCase().includes(text.toLowerCase()));
     const open = listed.rows.find((row) => row.job === job && row.name === wait);
