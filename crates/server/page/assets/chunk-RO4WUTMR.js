@@ -1,1 +1,0 @@
-import{b as a}from"./chunk-X3YJFH22.js";import{Gc as n,Ta as i,Wc as m,b as t,qc as l}from"./chunk-AMYIUI56.js";import{b as r}from"./chunk-SQE76S5B.js";var e=r(t());function B({room:c,problem:p}){let{to:b,tone:o,title:d,label:f}=a(c,p);return(0,e.jsx)(n,{to:b,className:"inline",children:(0,e.jsx)(m,{tone:o,icon:o==="bad"?i:l,title:d,children:f})})}export{B as a};
