@@ -191,15 +191,64 @@ def test_stored_failure_keeps_class_message_and_attributes(error):
 async def test_failure_whose_class_is_lost_stays_stored_and_says_so():
     calls = []
 
+    class Sealed(Exception):
+        def __new__(cls, *, code):
+            return super().__new__(cls)
+
+        def __init__(self, *, code):
+            super().__init__(code)
+
+    def card():
+        calls.append("card")
+        raise Sealed(code=7)
+
     async def pay(job, tx):
         try:
-            await job.step("card", lambda: calls.append("card") or pydantic.TypeAdapter(int).validate_python("a"))
-        except pydantic.ValidationError:
+            await job.step("card", card)
+        except Sealed:
             await job.step("wallet", lambda: calls.append("wallet"))
 
     _, status = await finish(pay, loses_commit=True, max_attempts=3)
     assert (status.state, calls) == ("failed", ["card", "wallet"])
-    assert "'card' has failed before" in status.error and "ValidationError" in status.error
+    assert "'card' has failed before" in status.error and "Sealed" in status.error
+
+
+async def test_validation_error_is_raised_again_with_its_problems():
+    calls, problems = [], []
+
+    async def parse(job, tx):
+        try:
+            await job.step("ask", lambda: calls.append("ask") or pydantic.TypeAdapter(list[int]).validate_python(["a"]))
+        except pydantic.ValidationError as error:
+            problems.append([(each["type"], each["loc"], each["msg"]) for each in error.errors()])
+            await job.step("ask-again", lambda: calls.append("ask-again"))
+
+    _, status = await finish(parse, loses_commit=True)
+    assert (status.state, calls) == ("complete", ["ask", "ask-again"])
+    assert problems[0] == problems[1] and problems[0][0][:2] == ("int_parsing", (0,))
+
+
+@pytest.mark.parametrize("falls_back", [True, False])
+async def test_step_that_timed_out_runs_again_only_if_that_ended_the_attempt(falls_back):
+    calls = []
+
+    async def pay(job, tx):
+        async def card():
+            calls.append("card")
+            if job.attempt == 1:
+                limit.reschedule(0)
+                await asyncio.Event().wait()
+
+        try:
+            async with asyncio.timeout(0.05 if falls_back and job.attempt > 1 else None) as limit:
+                await job.step("card", card)
+        except TimeoutError:
+            await job.step("other", lambda: calls.append("other"))
+            if not falls_back:
+                raise
+
+    _, status = await finish(pay, loses_commit=falls_back)
+    assert (status.state, calls) == ("complete", ["card", "other"] if falls_back else ["card", "other", "card"])
 
 
 @pytest.mark.parametrize("fails", [False, True])

@@ -1,6 +1,7 @@
 """Stores the exception of a step as JSON, and makes it again. This never imports a module or runs a constructor."""
 
 import json
+import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
@@ -12,6 +13,7 @@ from conclave._values import JSON, decode
 #: Limit of the message, and of each argument and attribute.
 MAX_PART_BYTES = 4 << 10
 MAX_FAILURE_BYTES = 128 << 10
+_PYDANTIC_CORE = "pydantic_core._pydantic_core"
 
 
 class _Worded:
@@ -28,6 +30,18 @@ def describe(error: Exception) -> v1.JobValue:
     if len(text := json.dumps(description)) > MAX_FAILURE_BYTES:
         text = json.dumps({key: description[key] for key in ("type", "module", "message")})
     return v1.JobValue(data=text.encode(), content_type=JSON)
+
+
+def describe_cancellation(seconds: float) -> v1.JobValue:
+    """Describes a step that its handler has cancelled after this time, as by a timeout."""
+    description = {"type": "CancelledError", "message": "the handler has cancelled the step", "after": seconds}
+    return v1.JobValue(data=json.dumps(description).encode(), content_type=JSON)
+
+
+def cancelled_after(value: v1.JobValue) -> float | None:
+    description = decode(value.data, value.content_type)
+    seconds = description.get("after") if isinstance(description, dict) else None
+    return seconds if isinstance(seconds, float) else None
 
 
 def rebuild(step: str, value: v1.JobValue) -> Exception:
@@ -60,6 +74,10 @@ def _describe(error: BaseException) -> dict[str, Any]:
     description["attributes"] = {name: value for name, value in vars(error).items() if _is_plain(value)}
     if isinstance(error, BaseExceptionGroup):
         description |= {"message": error.message, "members": [_describe(member) for member in error.exceptions]}
+    elif (kind.__module__, kind.__name__) == (_PYDANTIC_CORE, "ValidationError"):
+        invalid: Any = error
+        problems = [[each["type"], each["msg"], list(each["loc"])] for each in invalid.errors()]
+        description |= {"title": invalid.title, "problems": problems}
     elif all(map(_is_plain, error.args)):
         description["args"] = error.args
     return description
@@ -77,6 +95,8 @@ def _rebuild(step: str, description: dict[str, Any]) -> Exception:
         if "members" in description:
             members = [_rebuild(step, member) for member in description["members"]]
             return _make(kinds[-1], [message, members], description)
+        if kinds[-1].__module__ == _PYDANTIC_CORE and kinds[-1].__name__ == "ValidationError":
+            return _make_validation_error(description)
         arguments = description.get("args", [message])
         error = _make(kinds[-1], arguments, description)
         if _message(error) != message:
@@ -94,6 +114,17 @@ def _make(kind: Any, arguments: list[Any], description: dict[str, Any]) -> Excep
     with suppress(TypeError):
         native.__init__(error, *arguments)
     vars(error).update(description.get("attributes", {}))
+    return error
+
+
+def _make_validation_error(description: dict[str, Any]) -> Exception:
+    """Makes pydantic's error, without the invalid inputs. Handlers often catch it around a model's answer."""
+    core = sys.modules[_PYDANTIC_CORE]
+    problems = [
+        {"type": core.PydanticCustomError(kind, message), "loc": tuple(place), "input": None}
+        for kind, message, place in description.get("problems", [])
+    ]
+    error: Exception = core.ValidationError.from_exception_data(description.get("title", ""), problems)
     return error
 
 

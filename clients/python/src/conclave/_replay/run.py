@@ -24,6 +24,8 @@ lazy from conclave.jobs import Job
 MAX_NAME_BYTES = 128
 #: Time that running steps get to finish after their handler has failed, so that their work is not paid for twice.
 GRACE_SECONDS = 5.0
+#: Further time in which a replay must cancel a step that its handler has cancelled before.
+CANCEL_MARGIN_SECONDS = 1.0
 
 _Stored = v1.JobStep
 
@@ -45,7 +47,7 @@ class Run:
         #: The steps that this run has stored, or is storing.
         self._written: set[str] = set()
         #: The failures that the handler has got.
-        self._thrown: dict[str, Exception] = {}
+        self._thrown: dict[str, BaseException] = {}
         #: Failures that are stored only once the handler moves past them, with the functions that store them.
         self._pending: dict[str, Callable[[], None]] = {}
         #: Failures that this run has stored, and that the handler has not moved past.
@@ -58,6 +60,10 @@ class Run:
         """True until the handler has passed the point at which it last parked."""
         return self.journal.precedes_parking(self.turns.delivered)
 
+    @property
+    def _is_aborted(self) -> bool:
+        return self._job.is_cancelled or time.monotonic() >= self._attempt.deadline
+
     async def step(self, name: str, function: Callable[[], object], type: Any) -> Any:
         # Each try of a retry loop is a step of its own, so that a replay fails as often as the first run did.
         tries = itertools.chain([name], (f"{name}#{number}" for number in itertools.count(2)))
@@ -65,13 +71,12 @@ class Run:
         async with self._claim(name, _Stored.KIND_WORK):
             if name not in self.journal.steps and name not in self._written:
                 return await self._run_step(name, function, type)
-            stored = await self.turns.result(name)
-            step, value = unpack(stored.value)
-            if name not in self._written or stored.nested:
-                await self._repeat(stored, step)
-            if stored.state == stored.STATE_FAILED:
-                raise self._thrown.setdefault(name, failures.rebuild(name, value))
-            return decode(value.data, value.content_type, type)
+            try:
+                return await self._replay_step(name, type)
+            except asyncio.CancelledError as cancellation:
+                if name in self.journal.steps and self.journal.steps[name].state == _Stored.STATE_FAILED:
+                    self._thrown.setdefault(name, cancellation)
+                raise
 
     async def wait(self, name: str, signal: str, seconds: float | None) -> v1.JobStep:
         self._refuse_inside_step(name)
@@ -176,17 +181,42 @@ class Run:
             self._pending.pop(next(iter(self._pending)))()
         self._unpassed -= self._thrown.keys()
 
+    async def _replay_step(self, name: str, type: Any) -> Any:
+        stored = await self.turns.result(name)
+        step, value = unpack(stored.value)
+        if name not in self._written or stored.nested:
+            await self._repeat(stored, step)
+        if stored.state != stored.STATE_FAILED:
+            return decode(value.data, value.content_type, type)
+        if (seconds := failures.cancelled_after(value)) is None:
+            raise self._thrown.setdefault(name, failures.rebuild(name, value))
+        # The step stays unfinished as long as it did before, so that the same timeout cancels it again.
+        end_work = self.turns.begin_work()
+        try:
+            await asyncio.sleep(seconds + CANCEL_MARGIN_SECONDS)
+        finally:
+            end_work()
+        raise self._thrown.setdefault(name, TimeoutError(f"the handler has cancelled the step {name!r} before"))
+
     async def _run_step(self, name: str, function: Callable[[], object], type: Any) -> Any:
         await self.turns.start()
         self._stop_if_orphaned()
         outer, step = self.output.enclosing(), Step(set(self.output.open_writers))
         stored = _Stored(name=name, kind=_Stored.KIND_WORK, state=_Stored.STATE_COMPLETE, nested=bool(outer))
+        began = time.monotonic()
         try:
             with _tracing.span(f"step {name}"):
                 returned = await self._call(function, step)
                 with rejecting_unstorable(f"the result of the step {name!r}"):
                     result = _writes.job_value(returned)
                 value = decode(result.data, result.content_type, type)
+        except asyncio.CancelledError as cancellation:
+            if not self._is_aborted:
+                stored.state = _Stored.STATE_FAILED
+                failure = failures.describe_cancellation(time.monotonic() - began)
+                self._pending[name] = functools.partial(self._store, stored, step, failure)
+                self._thrown[name] = cancellation
+            raise
         except Exception as error:
             stored.state = _Stored.STATE_FAILED
             store = functools.partial(self._store, stored, step, failures.describe(error))
@@ -220,8 +250,7 @@ class Run:
             for path in (step.appends.keys() - step.reachable) & (self.output.broken - self.output.open_writers.keys()):
                 step.mark(path, BROKEN)
             # A function that swallows its cancellation returns half of its work, or fails for that reason.
-            is_late = time.monotonic() >= self._attempt.deadline
-            if self._job.is_cancelled or _count_cancellations() > cancellations or is_late:
+            if self._is_aborted or _count_cancellations() > cancellations:
                 raise asyncio.CancelledError
 
     def _store(self, stored: v1.JobStep, step: Step, value: v1.JobValue) -> None:
