@@ -132,7 +132,9 @@ fn admit_record(ctx: &Context, mut record: v1::ArchiveRecord) -> Result<Archived
     if matches!(record.kind, Some(Kind::Job(_) | Kind::JobResult(_) | Kind::Stream(_) | Kind::StreamData(_))) {
         handler::check_level(ctx, &v1::GetJobRequest::METHOD)?;
     }
-    if record.job_flow.is_some() || matches!(record.kind, Some(Kind::JobStep(_) | Kind::JobSignals(_))) {
+    let pins_settings = matches!(&record.kind, Some(Kind::Queue(queue)) if !queue.pinned_settings.is_empty());
+    let is_of_wait = matches!(record.kind, Some(Kind::JobStep(_) | Kind::JobSignals(_)));
+    if pins_settings || is_of_wait || record.job_flow.is_some() {
         handler::check_level(ctx, &v1::ListJobStepsRequest::METHOD)?;
     }
     let name = record.name.clone();
