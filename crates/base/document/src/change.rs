@@ -1,18 +1,19 @@
 //! Turns positional text edits and JSON patches into Yjs updates, for clients that have no CRDT library.
 //!
-//! The document is loaded and changed in one transaction, which is then encoded as the update. Changes are minimal: if
-//! a replacement text differs in one word, only that word changes, so concurrent edits elsewhere in the text survive.
+//! A [`Resident`](crate::Resident) document is changed in one transaction, which is then encoded as the update. Changes
+//! are minimal: if a replacement text differs in one word, only that word changes, so concurrent edits elsewhere in the
+//! text survive.
 
 mod patch;
 mod shape;
 mod text;
 
-use bytes::Bytes;
-use conclave_types::YjsClient;
 use conclave_types::limits::MAX_UPDATE_BYTES;
+use yrs::TransactionMut;
 
+use crate::emptied::Roots;
 use crate::guard::Panicked;
-use crate::load::{DocumentError, Pieces, transact};
+use crate::load::DocumentError;
 
 pub use patch::{MAX_PATCH_OPERATIONS, Patch};
 pub use text::TextEdit;
@@ -34,8 +35,15 @@ pub enum Change {
 }
 
 impl Change {
+    pub(crate) fn apply(&self, txn: &mut TransactionMut<'_>, roots: &Roots) -> Result<(), ChangeError> {
+        match self {
+            Self::Text { root, edits } => text::edit(txn, root, edits),
+            Self::Patch(patch) => patch.apply(txn, roots),
+        }
+    }
+
     /// Rejects the change if it has too many operations for a document of `bytes` bytes.
-    fn allow(&self, bytes: usize) -> Result<(), ChangeError> {
+    pub(crate) fn allow(&self, bytes: usize) -> Result<(), ChangeError> {
         let (field, operations) = match self {
             Self::Text { edits, .. } => ("edits", edits.len()),
             Self::Patch(patch) => ("patch", patch.weight()),
@@ -75,32 +83,5 @@ impl From<Panicked> for ChangeError {
 impl ChangeError {
     fn invalid(field: impl Into<String>, rule: impl Into<String>) -> ChangeError {
         ChangeError::Invalid { field: field.into(), rule: rule.into() }
-    }
-}
-
-/// Returns the update that applies `change` to the document, or `None` if nothing changes. No other writer may use the
-/// Yjs client id `client`.
-pub fn change(
-    base: Option<&[u8]>,
-    tail: &[Bytes],
-    client: YjsClient,
-    change: &Change,
-) -> Result<Option<Bytes>, ChangeError> {
-    change.allow(base.map_or(0, <[u8]>::len) + tail.iter().map(Bytes::len).sum::<usize>())?;
-    let loaded = Pieces::read(base, tail)?.load_for_editing(client, |_| ())?;
-    let stored: Vec<&[u8]> = base.into_iter().chain(tail.iter().map(Bytes::as_ref)).collect();
-    let before = loaded.read(|txn| yrs::ReadTxn::snapshot(txn))?;
-    let update = transact(loaded.doc(), |txn| {
-        match change {
-            Change::Text { root, edits } => text::edit(txn, root, edits)?,
-            Change::Patch(patch) => patch.apply(txn, &stored)?,
-        }
-        Ok::<_, ChangeError>(Bytes::from(txn.encode_update_v1()))
-    })??;
-    let after = loaded.read(|txn| yrs::ReadTxn::snapshot(txn))?;
-    match update.len() {
-        _ if before == after => Ok(None),
-        bytes if bytes > MAX_UPDATE_BYTES => Err(ChangeError::TooLarge { bytes }),
-        _ => Ok(Some(update)),
     }
 }

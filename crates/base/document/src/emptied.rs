@@ -4,34 +4,41 @@
 //! the element has a key. The first element that was inserted into a root type keeps this flag, even after its content
 //! is deleted and garbage-collected.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use conclave_types::YjsClient;
 
 use crate::admission::UpdateError;
 use crate::structure::{self, Block, Bounds, Place, Visitor};
 
-/// Returns the names of the root types that are maps, including maps whose entries have all been deleted. A root type
-/// counts as a map if all its elements, deleted or not, have a key. `pieces` are the document's updates.
-pub fn maps<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Result<HashSet<&'a str>, UpdateError> {
-    let mut roots = HashMap::new();
-    for update in pieces {
-        structure::walk(update, Bounds::DOCUMENT, &mut Roots { update, keyed: &mut roots })?;
+/// For the name of each root type, true if all of its elements, deleted or not, have a key.
+#[derive(Default)]
+pub struct Roots(HashMap<Box<[u8]>, bool>);
+
+impl Roots {
+    pub fn add(&mut self, update: &[u8]) -> Result<(), UpdateError> {
+        structure::walk(update, Bounds::DOCUMENT, &mut Adding { update, roots: self })
     }
-    let keyed = roots.into_iter().filter(|(_, is_keyed)| *is_keyed);
-    Ok(keyed.filter_map(|(name, _)| std::str::from_utf8(name).ok()).collect())
+
+    /// True if the root type is a map, even if its entries have all been deleted.
+    pub fn is_map(&self, name: &str) -> bool {
+        self.0.get(name.as_bytes()) == Some(&true)
+    }
+
+    pub fn count(&self) -> usize {
+        self.0.len()
+    }
 }
 
-struct Roots<'a, 'b> {
+struct Adding<'a> {
     update: &'a [u8],
-    /// For each root type name, true if all of its elements seen so far are map entries, that is, have a key.
-    keyed: &'b mut HashMap<&'a [u8], bool>,
+    roots: &'a mut Roots,
 }
 
-impl Visitor for Roots<'_, '_> {
+impl Visitor for Adding<'_> {
     fn block(&mut self, block: &Block) -> Result<(), UpdateError> {
         if let Place::Root { name: (from, to), keyed } = block.place {
-            *self.keyed.entry(&self.update[from..to]).or_insert(true) &= keyed;
+            *self.roots.0.entry(self.update[from..to].into()).or_insert(true) &= keyed;
         }
         Ok(())
     }

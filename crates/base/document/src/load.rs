@@ -94,6 +94,10 @@ impl Loaded {
         self.subdocuments = true;
     }
 
+    pub fn has_subdocuments(&self) -> bool {
+        self.subdocuments
+    }
+
     /// Applies the updates in one transaction, then calls `finish` in the same transaction.
     pub fn apply(
         &self,
@@ -187,14 +191,17 @@ impl<'a> Pieces<'a> {
     /// Parses a stored document: its compacted state `base` and the later updates `tail`. Content nested deeper than
     /// [`MAX_NESTED_TYPES`](crate::MAX_NESTED_TYPES) is dropped.
     pub fn read(base: Option<&'a [u8]>, tail: &'a [Bytes]) -> Result<Self, DocumentError> {
-        let bytes: Vec<&[u8]> = base.into_iter().chain(tail.iter().map(Bytes::as_ref)).collect();
-        let surveys = bytes.iter().map(|piece| survey(piece, Bounds::DOCUMENT));
-        let surveys = surveys.collect::<Result<Vec<Survey>, UpdateError>>()?;
-        check_causal_order(&surveys)?;
-        let mut places = Places::for_stored_document();
-        let bytes = bytes.into_iter().zip(&surveys).map(|(piece, survey)| places.add(piece, survey));
-        let bytes = bytes.collect::<Result<_, UpdateError>>()?;
-        Ok(Self { bytes, surveys, levels: places.deepest() })
+        Index::default().add(&Vec::from_iter(base.into_iter().chain(tail.iter().map(Bytes::as_ref))))
+    }
+
+    /// Leaves out an update, and returns it with its corrections.
+    pub fn remove(&mut self, at: usize) -> Cow<'a, [u8]> {
+        self.surveys.remove(at);
+        self.bytes.remove(at)
+    }
+
+    pub fn has_subdocuments(&self) -> bool {
+        self.surveys.iter().any(|survey| survey.subdocuments > 0)
     }
 
     /// Loads the document into yrs, in one or more transactions. Calls `finish` inside the last transaction, just
@@ -209,31 +216,63 @@ impl<'a> Pieces<'a> {
         client: YjsClient,
         finish: impl FnOnce(&mut TransactionMut<'_>),
     ) -> Result<Loaded, DocumentError> {
+        let mut loaded = Loaded::empty(client);
+        self.apply_to(&mut loaded, finish)?;
+        Ok(loaded)
+    }
+
+    /// Applies the updates to a document that has all earlier updates of their [`Index`].
+    pub fn apply_to(
+        &self,
+        loaded: &mut Loaded,
+        finish: impl FnOnce(&mut TransactionMut<'_>),
+    ) -> Result<(), DocumentError> {
         let mut updates = Vec::with_capacity(self.bytes.len());
         for (piece, survey) in self.bytes.iter().zip(&self.surveys) {
             updates.extend(steps::decode(piece, survey)?);
         }
-        let mut loaded = Loaded::empty(client);
         // Reserve stack space for more nesting levels than the document has now, because a later edit may add nested
         // types.
         loaded.set_nesting_depth(self.levels + MAX_UPDATE_NESTING);
         let mut updates = updates.into_iter();
-        if self.surveys.iter().any(|survey| survey.subdocuments > 0) {
+        if self.has_subdocuments() {
             loaded.mark_as_having_subdocuments();
         } else {
             while updates.len() > UPDATES_PER_TRANSACTION {
                 loaded.apply(updates.by_ref().take(UPDATES_PER_TRANSACTION), |_| ())?;
             }
         }
-        loaded.apply(updates, finish)?;
-        Ok(loaded)
+        loaded.apply(updates, finish)
+    }
+}
+
+/// Knows enough about a stored document's updates to check and correct its next ones.
+pub struct Index {
+    places: Places,
+    clocks: Clocks,
+}
+
+impl Default for Index {
+    fn default() -> Self {
+        Self { places: Places::for_stored_document(), clocks: Clocks::new() }
+    }
+}
+
+impl Index {
+    /// Parses the next updates. After an error, the index must be discarded.
+    pub fn add<'a>(&mut self, updates: &[&'a [u8]]) -> Result<Pieces<'a>, DocumentError> {
+        let surveys = updates.iter().map(|piece| survey(piece, Bounds::DOCUMENT));
+        let surveys = surveys.collect::<Result<Vec<Survey>, UpdateError>>()?;
+        check_causal_order(&surveys, &mut self.clocks)?;
+        let bytes = updates.iter().zip(&surveys).map(|(piece, survey)| self.places.add(piece, survey));
+        let bytes = bytes.collect::<Result<_, UpdateError>>()?;
+        Ok(Pieces { bytes, surveys, levels: self.places.deepest() })
     }
 }
 
 /// Checks that each update depends only on earlier updates. yrs would keep an update with a missing dependency pending
 /// instead of applying it.
-fn check_causal_order(surveys: &[Survey]) -> Result<(), DocumentError> {
-    let mut clocks = Clocks::new();
+fn check_causal_order(surveys: &[Survey], clocks: &mut Clocks) -> Result<(), DocumentError> {
     for update in surveys.iter().map(|survey| &survey.clocks) {
         let known = |client: YjsClient| clocks.get(&client).copied().unwrap_or_default();
         let follows = update.added.iter().all(|added| added.from <= known(added.client))
@@ -241,7 +280,7 @@ fn check_causal_order(surveys: &[Survey]) -> Result<(), DocumentError> {
         if !follows {
             return Err(DocumentError::Incomplete);
         }
-        update.raise(&mut clocks);
+        update.raise(clocks);
     }
     Ok(())
 }

@@ -50,6 +50,7 @@ pub struct Places {
     clients: BTreeMap<YjsClient, Elements>,
     /// Nesting depth of each Yjs shared type, indexed by its `TypeNumber`.
     depths: Vec<u16>,
+    deepest: u16,
     roots: BTreeMap<Box<[u8]>, TypeNumber>,
 }
 
@@ -112,7 +113,7 @@ impl Places {
     }
 
     fn new(depth: Depth) -> Self {
-        Self { depth, clients: BTreeMap::new(), depths: vec![0, 1], roots: BTreeMap::new() }
+        Self { depth, clients: BTreeMap::new(), depths: vec![0, 1], deepest: 1, roots: BTreeMap::new() }
     }
 
     /// Takes the list of elements that were garbage-collected because they are nested too deeply.
@@ -125,7 +126,7 @@ impl Places {
 
     /// Returns the maximum nesting depth of any type.
     pub fn deepest(&self) -> usize {
-        self.depths.iter().copied().max().map_or(0, usize::from)
+        usize::from(self.deepest)
     }
 
     /// Records where each element of an update belongs in the document, and returns the update in a form that yrs can
@@ -239,7 +240,9 @@ impl Places {
     fn number(&mut self, container: Container, content: Content) -> Option<TypeNumber> {
         let Container::In { of, .. } = container else { return None };
         (content == Content::Type).then(|| {
-            self.depths.push(self.depths[of as usize] + 1);
+            let depth = self.depths[of as usize] + 1;
+            self.deepest = self.deepest.max(depth);
+            self.depths.push(depth);
             self.depths.len() as TypeNumber - 1
         })
     }

@@ -109,6 +109,8 @@ pub struct Block {
     pub len: u64,
     pub place: Place,
     pub content: Content,
+    /// Number of plain values in the content, as a measure of its memory.
+    pub values: usize,
     /// Byte range of the block in the update.
     pub bytes: (usize, usize),
 }
@@ -269,7 +271,8 @@ fn read_block(
         COLLECTED => (Place::Gone, content::Read::of(cursor.number()?, Content::Plain)),
         info => (place(cursor, info)?, content::read(cursor, info & CONTENT_BITS)?),
     };
-    Ok((Block { client, clock, len, place, content, bytes: (begin, cursor.position()) }, flaw))
+    let values = std::mem::take(&mut cursor.values);
+    Ok((Block { client, clock, len, place, content, values, bytes: (begin, cursor.position()) }, flaw))
 }
 
 /// Parses a block's position. Parent and key are encoded only if the block has no neighbours to inherit them from.

@@ -5,6 +5,7 @@
 //! `MAX_NESTED_TYPES` for shared types and by `MAX_UPDATE_NESTING` for values.
 
 pub mod number;
+pub(crate) mod pointer;
 
 use std::fmt::Write;
 
@@ -18,7 +19,7 @@ use yrs::{
     XmlFragmentRef, XmlOut,
 };
 
-use crate::emptied::maps;
+use crate::emptied::Roots;
 use crate::load::{DocumentError, Pieces};
 
 /// Returns the document as a JSON object with one entry per root type.
@@ -30,30 +31,36 @@ use crate::load::{DocumentError, Pieces};
 /// A root type whose content has all been deleted becomes `{}` if it was a map, and `[]` otherwise.
 pub fn to_json(base: Option<&[u8]>, tail: &[Bytes]) -> Result<Value, DocumentError> {
     let loaded = Pieces::read(base, tail)?.load(|_| ())?;
-    let mut object = loaded.read(|txn| {
-        let roots = txn.root_refs().filter_map(|(name, root_type)| {
-            let branch = root_type.try_branch().map(BranchPtr::from)?;
-            Some((name.to_owned(), root(branch, txn)))
-        });
-        roots.collect::<Map<String, Value>>()
-    })?;
-    if object.values().any(is_empty_array) {
-        let known = maps(base.into_iter().chain(tail.iter().map(Bytes::as_ref)))?;
-        let emptied = object.iter_mut().filter(|(name, value)| is_empty_array(value) && known.contains(name.as_str()));
-        emptied.for_each(|(_, value)| *value = Value::Object(Map::new()));
-    }
-    Ok(Value::Object(object))
+    let mut roots = Roots::default();
+    base.into_iter().chain(tail.iter().map(Bytes::as_ref)).try_for_each(|update| roots.add(update))?;
+    Ok(loaded.read(|txn| document(txn, &roots))?)
 }
 
-fn is_empty_array(value: &Value) -> bool {
-    value.as_array().is_some_and(Vec::is_empty)
+fn document(txn: &impl ReadTxn, roots: &Roots) -> Value {
+    let entries = txn.root_refs().filter_map(|(name, root_type)| {
+        let branch = root_type.try_branch().map(BranchPtr::from)?;
+        Some((name.to_owned(), named_root(name, branch, txn, roots)))
+    });
+    Value::Object(entries.collect())
+}
+
+fn named_root(name: &str, branch: BranchPtr, txn: &impl ReadTxn, roots: &Roots) -> Value {
+    match root(branch, txn) {
+        Value::Array(elements) if elements.is_empty() && roots.is_map(name) => Value::Object(Map::new()),
+        other => other,
+    }
+}
+
+/// True if the map has an entry. `len` would visit all of them.
+pub fn has_entries(map: &MapRef, txn: &impl ReadTxn) -> bool {
+    map.keys(txn).next().is_some()
 }
 
 /// Renders a root type as JSON, and infers its kind from its content. A root type with keys is a map, one with strings
 /// is a text, and one with XML nodes is XML. Any other is an array.
 pub fn root(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
     let map = MapRef::from(branch);
-    if map.len(txn) == 0 {
+    if !has_entries(&map, txn) {
         return sequence(branch, txn);
     }
     let attributes = object(&map, txn);

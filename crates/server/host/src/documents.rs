@@ -21,6 +21,7 @@ pub mod marks;
 pub mod pages;
 pub mod past;
 pub mod paths;
+pub mod residents;
 mod restore;
 pub mod versions;
 

@@ -11,6 +11,8 @@
 //! | read-ahead | documents, deliveries and call frames that wait for their stream | the stream waits |
 //! | recent events | events that a listener has not read | the oldest are dropped, and read from storage |
 //!
+//! [Loaded documents](crate::documents::residents) borrow from the part of connections, which rarely need all of it.
+//!
 //! While one of the last three is tight, the host [ends the streams](output) that have stalled.
 
 pub mod output;
@@ -85,6 +87,13 @@ impl HostMemory {
             recent_events: part(2, "unread events", OVERLOADED_RETRY),
             streams: Default::default(),
         }
+    }
+
+    /// Returns the memory that loaded documents may hold now: two thirds of what connections leave of their part. The
+    /// rest is room for the connections that arrive before documents are unloaded.
+    pub fn spare_for_documents(&self) -> usize {
+        let budget = &self.connections.0.budget;
+        budget.limit().saturating_sub(budget.used()) / 3 * 2
     }
 
     /// Returns a number of concurrent calls that the budget never grants.

@@ -54,7 +54,7 @@ use crate::shard::time::{ShardTime, VoterClocks};
 use crate::workers::Workers;
 
 #[cfg(test)]
-mod tests;
+pub mod tests;
 
 /// Function that creates a reader of the wall clocks of a Raft group's other voters. Called each time this replica
 /// becomes leader.

@@ -17,6 +17,7 @@ use tokio::task::{JoinError, spawn_blocking};
 use tracing::error;
 
 use crate::documents::pages::PagedJsonCache;
+use crate::documents::residents::Residents;
 use crate::faults::Fault;
 
 /// Stored size above which a document counts as large. While a large document is loaded, no other job loads a document.
@@ -30,6 +31,11 @@ tokio::task_local! {
 /// Runs a client's request or session, whose jobs wait for the turns of `project`.
 pub fn on_behalf_of<F: Future>(project: ProjectId, work: F) -> impl Future<Output = F::Output> {
     PROJECT.scope(project, work)
+}
+
+/// Returns `None` in work that no client waits for.
+pub fn current_project() -> Option<ProjectId> {
+    PROJECT.try_with(ProjectId::clone).ok()
 }
 
 /// Selects the thread on which blocking work runs.
@@ -62,6 +68,7 @@ pub struct Workers {
     cores: u32,
     blocking: Blocking,
     paged_json_cache: PagedJsonCache,
+    residents: Residents,
 }
 
 impl Workers {
@@ -78,6 +85,7 @@ impl Workers {
             cores: cores as u32,
             blocking,
             paged_json_cache: PagedJsonCache::default(),
+            residents: Residents::default(),
         }
     }
 
@@ -90,6 +98,10 @@ impl Workers {
     /// from the cache, without loading the document again.
     pub fn paged_json_cache(&self) -> &PagedJsonCache {
         &self.paged_json_cache
+    }
+
+    pub fn residents(&self) -> &Residents {
+        &self.residents
     }
 
     /// Runs `work` on the worker pool for jobs that process encoded Yjs updates. `work` must not load a Yjs document.
@@ -117,8 +129,7 @@ impl Workers {
 }
 
 async fn wait_for_turn(turns: &Turns) -> Turn {
-    let project = PROJECT.try_with(ProjectId::clone).ok();
-    turns.take(project.as_ref().map_or("", ProjectId::as_str)).await
+    turns.take(current_project().as_ref().map_or("", ProjectId::as_str)).await
 }
 
 /// Runs `work`. Dropping this future does not interrupt work that has started; the work keeps `places` until it

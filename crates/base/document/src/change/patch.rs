@@ -17,6 +17,7 @@ use yrs::{Array, ArrayRef, In, Map, MapRef, Out, Text, TransactionMut, WriteTxn}
 use super::ChangeError;
 use super::shape::{Shape, copied, kept, same, shape_of_root};
 use super::text::rewrite;
+use crate::emptied::Roots;
 use crate::places::MAX_NESTED_TYPES;
 use crate::view;
 use budget::Budget;
@@ -76,9 +77,8 @@ impl Patch {
         self.0.len() + self.0.iter().map(elements).sum::<usize>() / ELEMENTS_PER_OPERATION
     }
 
-    /// Applies the patch to the document that was loaded from `stored`.
-    pub(super) fn apply(&self, txn: &mut TransactionMut<'_>, stored: &[&[u8]]) -> Result<(), ChangeError> {
-        let mut patcher = Patcher { txn, stored, budget: Budget(MAX_UPDATE_BYTES), kinds: HashMap::new(), number: 0 };
+    pub(super) fn apply(&self, txn: &mut TransactionMut<'_>, roots: &Roots) -> Result<(), ChangeError> {
+        let mut patcher = Patcher { txn, roots, budget: Budget(MAX_UPDATE_BYTES), kinds: HashMap::new(), number: 0 };
         for (number, step) in self.0.iter().enumerate() {
             patcher.number = number;
             patcher.step(step)?;
@@ -89,8 +89,8 @@ impl Patch {
 
 struct Patcher<'a, 'b> {
     txn: &'a mut TransactionMut<'b>,
-    /// Updates that the document was loaded from.
-    stored: &'a [&'a [u8]],
+    /// The root types before the patch.
+    roots: &'a Roots,
     budget: Budget,
     /// The kind of each root type that the patch has used: `{}` for a map, `[]` for an array and `""` for a text. The
     /// kind is remembered here because Yjs cannot tell the kind of an empty root type.

@@ -4,7 +4,7 @@ use serde_json::Value;
 use yrs::branch::BranchPtr;
 use yrs::types::AsPrelim;
 use yrs::types::text::YChange;
-use yrs::{Any, Array, ArrayPrelim, ArrayRef, In, Map, MapPrelim, MapRef, Out, ReadTxn, Text, TextRef};
+use yrs::{Any, Array, ArrayPrelim, ArrayRef, BranchID, In, Map, MapPrelim, MapRef, Out, ReadTxn, Text, TextRef};
 
 use crate::view;
 use crate::view::number;
@@ -36,7 +36,7 @@ impl Shape {
 pub fn shape_of_root(txn: &impl ReadTxn, root: &str) -> Shape {
     let Some(branch) = branch(txn, root) else { return Shape::Nothing };
     let map = MapRef::from(branch);
-    if map.len(txn) > 0 {
+    if view::has_entries(&map, txn) {
         return Shape::Map(map);
     }
     let text = TextRef::from(branch);
@@ -52,8 +52,7 @@ pub fn shape_of_root(txn: &impl ReadTxn, root: &str) -> Shape {
 }
 
 pub fn branch(txn: &impl ReadTxn, root: &str) -> Option<BranchPtr> {
-    let found = txn.root_refs().find(|(name, _)| *name == root)?;
-    found.1.try_branch().map(BranchPtr::from)
+    BranchID::get_root(txn, root)
 }
 
 /// Converts JSON to a value that can be inserted into a yrs document. Objects and arrays become shared types, so that a

@@ -56,12 +56,12 @@ pub fn read(cursor: &mut Cursor<'_>, kind: u8) -> Result<Read, UpdateError> {
         }
         STRING => utf16_len(cursor.text()?),
         EMBED => {
-            flaw = json(cursor.text()?).err();
+            flaw = json(cursor.text()?, &mut cursor.values).err();
             1
         }
         FORMAT => {
             cursor.text()?;
-            flaw = json(cursor.text()?).err();
+            flaw = json(cursor.text()?, &mut cursor.values).err();
             1
         }
         TYPE => return Ok(Read { len: 1, content: Content::Type, flaw: parse_nested_type(cursor)? }),
@@ -123,6 +123,9 @@ const BUFFER: u8 = 116;
 /// this number of levels.
 const MAX_READ_NESTING: usize = 1 << 14;
 
+/// An empty map takes about as much memory as this many plain values.
+const VALUES_PER_MAP: usize = 4;
+
 /// An array or map that is being read.
 #[derive(Clone, Copy, Default)]
 struct Open {
@@ -160,6 +163,7 @@ fn inside(cursor: &mut Cursor<'_>, outermost: Open) -> Result<Option<UpdateError
             if inner.left > 0 {
                 inner.left -= 1;
                 if inner.keyed {
+                    cursor.values += 1;
                     cursor.text()?;
                 }
                 break;
@@ -188,6 +192,7 @@ fn inside(cursor: &mut Cursor<'_>, outermost: Open) -> Result<Option<UpdateError
 }
 
 fn read_scalar_or_container_header(cursor: &mut Cursor<'_>) -> Result<Option<Open>, UpdateError> {
+    cursor.values += if cursor.peek()? == MAP { VALUES_PER_MAP } else { 1 };
     match cursor.byte()? {
         UNDEFINED | NULL | FALSE | TRUE => {}
         INTEGER => cursor.skip_signed_varint()?,
@@ -205,8 +210,8 @@ fn read_scalar_or_container_header(cursor: &mut Cursor<'_>) -> Result<Option<Ope
     Ok(None)
 }
 
-/// Validates JSON text. Checks the bracket depth before running the JSON parser.
-fn json(text: &str) -> Result<(), UpdateError> {
+/// Validates JSON text. Checks the bracket depth before running the JSON parser, and adds to `values`.
+fn json(text: &str, values: &mut usize) -> Result<(), UpdateError> {
     let (mut depth, mut quoted, mut escaped) = (0_usize, false, false);
     for byte in text.bytes() {
         match byte {
@@ -215,10 +220,12 @@ fn json(text: &str) -> Result<(), UpdateError> {
             b'"' => quoted = !quoted,
             b'[' | b'{' if !quoted => {
                 depth += 1;
+                *values += VALUES_PER_MAP;
                 if depth > MAX_UPDATE_NESTING {
                     return Err(UpdateError::Nesting { limit: MAX_UPDATE_NESTING });
                 }
             }
+            b',' | b':' if !quoted => *values += 1,
             b']' | b'}' if !quoted => depth = depth.saturating_sub(1),
             _ => {}
         }

@@ -8,16 +8,18 @@ const MAX_NUMBER: u64 = (1 << 53) - 1;
 pub struct Cursor<'a> {
     rest: &'a [u8],
     len: usize,
+    /// Number of plain values that were read, with the nested ones. A map counts as several.
+    pub values: usize,
 }
 
 impl<'a> Cursor<'a> {
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, len: bytes.len() }
+        Self { rest: bytes, len: bytes.len(), values: 0 }
     }
 
     /// Creates a cursor that starts at `position`.
     pub fn at(bytes: &'a [u8], position: usize) -> Self {
-        Self { rest: &bytes[position..], len: bytes.len() }
+        Self { rest: &bytes[position..], len: bytes.len(), values: 0 }
     }
 
     pub fn remaining(&self) -> usize {

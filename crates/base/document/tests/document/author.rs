@@ -1,7 +1,7 @@
 //! Test fixtures: authors that make every kind of edit with yrs, and a model of the server's update log.
 
 use bytes::Bytes;
-use conclave_document::admit;
+use conclave_document::{Change, ChangeError, Resident, admit};
 use conclave_types::{Clocks, Fit, UpdateClocks, YjsClient};
 use yrs::block::ClientID;
 use yrs::types::Attrs;
@@ -186,6 +186,17 @@ fn edit_xml(txn: &mut TransactionMut<'_>, random: &mut Random) {
         },
         _ => drop(xml.insert(txn, random.below(len + 1), XmlElementPrelim::empty("p"))),
     }
+}
+
+/// Loads a document only for one change.
+pub fn change(
+    base: Option<&[u8]>,
+    tail: &[Bytes],
+    client: YjsClient,
+    change: &Change,
+) -> Result<Option<Bytes>, ChangeError> {
+    let mut resident = Resident::load(base, tail, Some(client))?;
+    resident.change(change, resident.applied_bytes())
 }
 
 /// A model of the server: the admitted updates and the resulting state vector.

@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 use conclave_document::change::{MAX_PATCH_OPERATIONS, Patch, TextEdit};
-use conclave_document::{Change, ChangeError, Replica, admit, change, to_json};
+use conclave_document::{Change, ChangeError, Replica, admit, to_json};
 use conclave_types::YjsClient;
 use conclave_types::limits::MAX_UPDATE_BYTES;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use yrs::{Any, Doc, GetString, Map, ReadTxn, StateVector, Text, TextPrelim, Transact, WriteTxn};
+
+use crate::author::change;
 
 /// A test document that is changed by text edits and JSON patches.
 #[derive(Default)]

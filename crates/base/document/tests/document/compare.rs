@@ -84,7 +84,7 @@ fn change_inside_a_nested_value_gives_a_minimal_patch() {
     let document = |value: Value| {
         let patch = json!([{"op": "add", "path": "/board", "value": value}]).to_string();
         let change = conclave_document::Change::Patch(conclave_document::change::Patch::parse(&patch).unwrap());
-        vec![conclave_document::change(None, &[], YjsClient(1), &change).unwrap().unwrap()]
+        vec![crate::author::change(None, &[], YjsClient(1), &change).unwrap().unwrap()]
     };
     let from = document(json!({"cards": [{"t": "one"}, {"t": "two"}, {"t": "three"}], "a/b": 1}));
     let to = document(json!({"cards": [{"t": "zero"}, {"t": "one"}, {"t": "2"}, {"t": "three"}]}));

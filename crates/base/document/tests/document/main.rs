@@ -11,6 +11,7 @@ mod mutation;
 mod nesting;
 mod numbers;
 mod places;
+mod resident;
 mod restore;
 mod size;
 mod split;

@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 use conclave_document::change::Patch;
-use conclave_document::{Change, ChangeError, change, to_json};
+use conclave_document::{Change, ChangeError, to_json};
 use conclave_types::YjsClient;
 use serde_json::{Value, json};
 use yrs::any::Number;
 use yrs::updates::decoder::Decode;
 use yrs::{Any, Doc, Map, MapRef, Out, ReadTxn, StateVector, Transact, Update, WriteTxn};
+
+use crate::author::change;
 
 /// Stores a value in a map with yrs and returns its JSON rendering.
 fn shown(value: impl Into<Any>) -> String {

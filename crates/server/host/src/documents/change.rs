@@ -13,8 +13,7 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use conclave_document::{Change, ChangeError, change as made};
+use conclave_document::{Change, ChangeError};
 use conclave_proto::v1::Consistency;
 use conclave_room::Outcome;
 use conclave_types::limits::MAX_UPDATE_BYTES;
@@ -22,9 +21,10 @@ use conclave_types::{DocumentNumber, DocumentPath, ParticipantName, RoomUid, Yjs
 use tokio::sync::OwnedMutexGuard;
 
 use super::admission::{InFlightUpdate, PushRequest};
-use super::join::{DocumentReader, unreadable};
+use super::join::unreadable;
 use super::lookup::{find, open};
 use super::paths::{LeaderYjsClientId, Writer};
+use super::residents::Lease;
 use crate::faults::Fault;
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
@@ -45,6 +45,8 @@ pub struct PendingChange {
     pub operation: conclave_room::Operation,
     pushing: Option<InFlightUpdate>,
     writer: OwnedMutexGuard<Writer>,
+    /// The loaded document has the edit already, so readers wait for the outcome.
+    _lease: Lease,
 }
 
 impl PendingChange {
@@ -79,27 +81,27 @@ pub async fn prepare(shard: &Arc<Shard>, leading: &LeaderState, changing: Change
         open(shard, leading, room, &path, create, &author).await?;
     }
     let found = find(shard, room, &path)?.ok_or_else(|| Fault::document_not_found(path.as_str()))?;
-    let whole = DocumentReader::of(shard, room, found.number);
-    let (bytes, client) = (whole.header()?.bytes(), client(&mut writer, found.number)?);
-    let update = shard.workers().load(bytes, move || update(&whole, client, &change)).await??;
-    let Some(update) = update else { return Ok(Prepared::Same(found.revision.0)) };
+    let client = client(&mut writer, found.number)?;
+    let lease = shard.workers().residents().lease(leading.term, room, found.number).await;
+    let changing = lease.run(shard, Some(client), move |resident, header| {
+        resident.change(&change, header.bytes() as usize).map_err(refusal)
+    });
+    let (lease, header, update) = changing.await?;
+    let Some(update) = update else { return Ok(Prepared::Same(header.document.revision.0)) };
     // The document exists at this point, so pass `create = false`. If the document is deleted before the update is
     // applied, the update must not recreate it.
     let (operation, pushing) =
         leading.documents.admit(shard, PushRequest { room, path, create: Some(false), author, update }).await?;
-    Ok(Prepared::Propose(Box::new(PendingChange { operation, pushing: Some(pushing), writer })))
+    Ok(Prepared::Propose(Box::new(PendingChange { operation, pushing: Some(pushing), writer, _lease: lease })))
 }
 
-fn update(whole: &DocumentReader, client: YjsClient, change: &Change) -> Result<Option<Bytes>, Fault> {
-    let header = whole.header()?;
-    let (base, updates) = whole.content(&header)?;
-    let updates: Vec<_> = updates.into_iter().map(|stored| stored.update).collect();
-    made(base.as_deref(), &updates, client, change).map_err(|error| match error {
+fn refusal(error: ChangeError) -> Fault {
+    match error {
         ChangeError::Invalid { field, rule } => Fault::field_invalid(&field, &rule),
         ChangeError::TestFailed(operation) => Fault::patch_test_failed(operation),
         ChangeError::TooLarge { bytes } => Fault::too_large("change", MAX_UPDATE_BYTES, bytes),
         ChangeError::Document(reason) => unreadable(&reason),
-    })
+    }
 }
 
 /// Returns the Yjs client id with which the leader edits this document. Reuses the id in `writer` if it was chosen for

@@ -1,14 +1,17 @@
 //! Returns a document's content as JSON, and lists a room's documents.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use conclave_auth::Claims;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;
 use conclave_room::{DocumentView, read};
-use conclave_types::{DocumentPath, RoomName, RoomUid};
+use conclave_types::{DocumentNumber, DocumentPath, RoomName, RoomUid};
+use serde_json::Value;
+use tokio::time::timeout;
 
-use super::join::{DocumentReader, unreadable};
+use super::join::{DocumentReader, Header, unreadable};
 use super::lookup::find;
 use super::pages::{Page, Part, Source, outdated};
 use super::versions;
@@ -18,11 +21,14 @@ use crate::shard::{Shard, broken};
 
 /// Number of documents that `ListDocuments` reads from storage at a time while it fills a page.
 const LIST_STEP: usize = 1_000;
+/// Time that a pointer read waits for the loaded document before it loads its own. A change holds the document until
+/// its outcome is known, which takes long on a leader that has lost its majority.
+const MAX_LEASE_WAIT: Duration = Duration::from_millis(500);
 
 /// Returns a document, or one value in it, as JSON. The content is either the current one or that of a saved version.
-/// Generating JSON requires loading the whole document, so the work runs on the worker pool.
+/// Generating JSON needs a loaded document, so the work runs on the worker pool.
 pub async fn describe(
-    shard: &Shard,
+    shard: &Arc<Shard>,
     room: RoomUid,
     room_name: &RoomName,
     path: DocumentPath,
@@ -34,8 +40,17 @@ pub async fn describe(
         return Err(Fault::field_invalid("pointer", "is no JSON Pointer: it begins with /"));
     }
     let found = find(shard, room, &path)?.ok_or_else(|| Fault::document_not_found(path.as_str()))?;
-    let (whole, version) = (DocumentReader::of(shard, room, found.number), versions::optional(request.version));
-    let header = whole.header()?;
+    let version = versions::optional(request.version);
+    let is_present_value = !request.pointer.is_empty() && version.is_none() && part.revision().is_none();
+    let rendered = match is_present_value {
+        true => json_of_resident(shard, room, found.number, request.pointer.clone()).await?,
+        false => None,
+    };
+    let whole = DocumentReader::of(shard, room, found.number);
+    let (header, json) = match rendered {
+        Some((header, json)) => (header, Some(json)),
+        None => (whole.header()?, None),
+    };
     let source = Source {
         shard_id: whole.shard_id,
         room: whole.room,
@@ -44,9 +59,27 @@ pub async fn describe(
         revision: part.revision().unwrap_or(header.document.revision),
         pointer: request.pointer,
     };
-    let Page { json, next_page_token } = page_of_json(shard, whole, source, part).await?;
+    let Page { json, next_page_token } = match json {
+        Some(json) => cut(shard, source, json, part)?,
+        None => page_of_json(shard, whole, source, part).await?,
+    };
     let (document, revision) = (Some(resource(room_name, &header.document)), header.revision.0);
     Ok(v1::DescribeDocumentResponse { document, json, revision, next_page_token })
+}
+
+/// Returns the JSON at `pointer` from a document that stays loaded, or `None` if other requests hold that too long.
+async fn json_of_resident(
+    shard: &Arc<Shard>,
+    room: RoomUid,
+    document: DocumentNumber,
+    pointer: String,
+) -> Result<Option<(Header, Arc<str>)>, Fault> {
+    let leasing = shard.workers().residents().lease(shard.leading()?.term, room, document);
+    let Ok(lease) = timeout(MAX_LEASE_WAIT, leasing).await else { return Ok(None) };
+    let reading = lease.run(shard, None, move |resident, _| {
+        text(resident.json(&pointer).map_err(|reason| unreadable(&reason))?.as_ref())
+    });
+    reading.await.map(|(_, header, json)| Some((header, json)))
 }
 
 pub(super) async fn page_of_json(
@@ -55,16 +88,19 @@ pub(super) async fn page_of_json(
     source: Source,
     part: Part,
 ) -> Result<Page, Fault> {
-    let paged_json_cache = shard.workers().paged_json_cache();
-    let json = match paged_json_cache.find(&source) {
+    let json = match shard.workers().paged_json_cache().find(&source) {
         Some(json) => json,
         None => {
             let (bytes, wanted) = (whole.size_at_saved_version(source.version)?, source.clone());
             shard.workers().load(bytes, move || json(&whole, &wanted)).await??
         }
     };
+    cut(shard, source, json, part)
+}
+
+fn cut(shard: &Shard, source: Source, json: Arc<str>, part: Part) -> Result<Page, Fault> {
     let page = part.cut(&json, source.revision)?;
-    paged_json_cache.follow(source, json, &page);
+    shard.workers().paged_json_cache().follow(source, json, &page);
     Ok(page)
 }
 
@@ -74,8 +110,10 @@ fn json(whole: &DocumentReader, source: &Source) -> Result<Arc<str>, Fault> {
         None => whole.content_at_room_revision(source.revision)?.ok_or_else(outdated)?,
     };
     let json = conclave_document::to_json(content.base.as_deref(), &content.updates);
-    let json = json.map_err(|reason| unreadable(&reason))?;
-    let value = json.pointer(&source.pointer);
+    text(json.map_err(|reason| unreadable(&reason))?.pointer(&source.pointer))
+}
+
+fn text(value: Option<&Value>) -> Result<Arc<str>, Fault> {
     let value = value.ok_or_else(|| Fault::field_invalid("pointer", "names nothing that is there"))?;
     Ok(value.to_string().into())
 }

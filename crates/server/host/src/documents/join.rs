@@ -139,7 +139,7 @@ impl DocumentReader {
         read::compacted_document(&self.tables(), self.shard_id, self.room, self.document).map_err(broken)
     }
 
-    fn updates(&self, after: Revision) -> Result<Vec<StoredUpdate>, Fault> {
+    pub(super) fn updates(&self, after: Revision) -> Result<Vec<StoredUpdate>, Fault> {
         read::document_updates(&self.tables(), self.shard_id, self.room, self.document, after, usize::MAX, usize::MAX)
             .map_err(broken)
     }

@@ -118,13 +118,13 @@ async fn shard_serves_again_after_a_failed_leadership_transfer() {
     propose_until_result_matches(&shard, Result::is_ok).await;
 }
 
-async fn propose(shard: &Shard, operation: Operation) -> Outcome {
+pub async fn propose(shard: &Shard, operation: Operation) -> Outcome {
     let command = Command { origin: Origin::Host, operation };
     shard.leading().expect("the leader").proposer.propose_when_queue_has_space(command).await.expect("applied")
 }
 
 /// Starts a shard with one room.
-async fn start_with_room() -> (Arc<Shard>, RoomUid) {
+pub async fn start_with_room() -> (Arc<Shard>, RoomUid) {
     let shard = start_single_replica_leader().await;
     let room = create_room(&shard).await;
     (shard, room)

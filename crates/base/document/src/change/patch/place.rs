@@ -6,8 +6,6 @@ use yrs::{Array, ArrayRef, Map, MapRef, Out, WriteTxn};
 
 use super::{Done, Patcher};
 use crate::change::shape::{Shape, branch, shape_of_root};
-use crate::emptied::maps;
-use crate::load::DocumentError;
 use crate::view;
 
 /// The location that a path refers to: a root type, a map entry or an array element.
@@ -41,7 +39,7 @@ impl Patcher<'_, '_> {
             return Err(self.invalid(field, "names the whole document; name a root type, as in /text"));
         };
         let Some((last, between)) = rest.split_last() else { return Ok(Place::Root(root.clone())) };
-        let mut shape = self.root(root, &rest[0])?;
+        let mut shape = self.root(root, &rest[0]);
         for token in between {
             let out = match &shape {
                 Shape::Map(map) => map.get(self.txn, token),
@@ -79,14 +77,14 @@ impl Patcher<'_, '_> {
 
     /// Returns the root type named `root`, the first segment of a JSON Pointer. If the root type is empty, the
     /// pointer's second segment, `token`, helps to infer whether it is a map or an array.
-    fn root(&mut self, root: &str, token: &str) -> Done<Shape> {
+    fn root(&mut self, root: &str, token: &str) -> Shape {
         let shape = shape_of_root(self.txn, root);
         let kind = match (&shape, self.kinds.get(root)) {
             (Shape::Map(_), _) => json!({}),
             (Shape::Array(_), _) => json!([]),
             (Shape::Nothing, Some(kind)) => kind.clone(),
-            (Shape::Nothing, None) => self.infer_kind_of_empty_root_type(root, token)?,
-            _ => return Ok(shape),
+            (Shape::Nothing, None) => self.infer_kind_of_empty_root_type(root, token),
+            _ => return shape,
         };
         let shape = match (shape, &kind) {
             (Shape::Nothing, Value::Object(_)) => Shape::Map(self.txn.get_or_insert_map(root)),
@@ -94,21 +92,19 @@ impl Patcher<'_, '_> {
             (shape, _) => shape,
         };
         self.kinds.insert(root.to_owned(), kind);
-        Ok(shape)
+        shape
     }
 
     /// Infers whether an empty root type is a map or an array. A root type that once had content keeps the kind that it
     /// had then. A root type that was never used is an array if `token` is `0` or `-`, and otherwise a map. `token` is
     /// the segment of the JSON Pointer that follows the root's name.
-    fn infer_kind_of_empty_root_type(&self, root: &str, token: &str) -> Done<Value> {
+    fn infer_kind_of_empty_root_type(&self, root: &str, token: &str) -> Value {
         let is_array = match index(token) {
             None => false,
-            Some(_) if branch(self.txn, root).is_some() => {
-                !maps(self.stored.iter().copied()).map_err(DocumentError::from)?.contains(root)
-            }
+            Some(_) if branch(self.txn, root).is_some() => !self.roots.is_map(root),
             Some(at) => at.is_none_or(|at| at == 0),
         };
-        Ok(if is_array { json!([]) } else { json!({}) })
+        if is_array { json!([]) } else { json!({}) }
     }
 
     fn tokens(&self, field: &str, path: &str) -> Done<Vec<String>> {

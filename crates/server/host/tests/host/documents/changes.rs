@@ -2,11 +2,13 @@
 //! concurrent changes of Yjs editors. Invalid edits must be refused.
 
 use conclave_proto::status::metadata_of;
+use conclave_proto::v1::restore_document_request::Target;
 use conclave_types::limits::MAX_UPDATE_BYTES;
 use futures::future::join_all;
 use tonic::Code;
 
 use super::*;
+use crate::cluster::THREE_HOSTS;
 
 impl Caller {
     async fn edit_text(&self, edits: Vec<v1::TextEdit>) -> Result<u64, Status> {
@@ -20,6 +22,15 @@ impl Caller {
     async fn patch(&self, patch: &str) -> Result<u64, Status> {
         let request = v1::PatchDocumentRequest { name: NOTES.into(), patch: patch.into(), ..Default::default() };
         Ok(self.documents().patch_document(self.request(request)).await?.into_inner().revision)
+    }
+
+    async fn set_count(&self, count: usize) -> Result<u64, Status> {
+        self.patch(&format!(r#"[{{"op":"add","path":"/board/count","value":{count}}}]"#)).await
+    }
+
+    pub(super) async fn value_at(&self, pointer: &str) -> Result<String, Status> {
+        let request = v1::DescribeDocumentRequest { name: NOTES.into(), pointer: pointer.into(), ..Default::default() };
+        Ok(self.documents().describe_document(self.request(request)).await?.into_inner().json)
     }
 
     async fn json(&self) -> String {
@@ -157,4 +168,38 @@ async fn deeply_nested_document_can_be_described_and_edited() {
     assert_eq!(ada.json().await.matches(r#""says":"hi""#).count() as u64, REPLIES);
     ada.edit_text(vec![append("read")]).await.unwrap();
     assert!(ada.json().await.ends_with(r#""text":"read"}"#));
+}
+
+#[tokio::test]
+async fn loaded_document_follows_a_refused_patch_a_restore_and_a_new_document_at_its_path() {
+    let (_cluster, ada) = lab().await;
+    ada.set_count(1).await.unwrap();
+    let version = ada.save("one").await.unwrap();
+    ada.set_count(2).await.unwrap();
+    let halfway = r#"[{"op":"add","path":"/board/count","value":3},{"op":"remove","path":"/board/absent"}]"#;
+    assert_eq!(refusal(ada.patch(halfway).await), ErrorReason::FieldInvalid);
+    assert_eq!(ada.value_at("/board/count").await.unwrap(), "2");
+
+    ada.restore(Target::Version(version), "").await.unwrap();
+    assert_eq!(ada.value_at("/board/count").await.unwrap(), "1");
+    ada.set_count(4).await.unwrap();
+    assert_eq!(ada.json().await, r#"{"board":{"count":4}}"#);
+
+    ada.delete_document(NOTES).await.unwrap();
+    assert_eq!(refusal(ada.value_at("/board").await), ErrorReason::DocumentNotFound);
+    ada.edit_text(vec![append("new")]).await.unwrap();
+    assert_eq!(refusal(ada.value_at("/board").await), ErrorReason::FieldInvalid);
+    assert_eq!(ada.value_at("/text").await.unwrap(), r#""new""#);
+}
+
+#[tokio::test]
+async fn pointer_read_shows_the_last_patch_while_the_leader_changes() {
+    let cluster = Cluster::start(THREE_HOSTS).await;
+    cluster.with_room("lab", "ada").await;
+    for count in 0..4 {
+        cluster.retry_on_current_leader("lab", "ada", async |ada| ada.set_count(count).await).await.1.unwrap();
+        cluster.drain(cluster.leader("lab").await.0).await;
+        let (_, read) = cluster.retry_on_current_leader("lab", "ada", async |ada| ada.value_at("/board").await).await;
+        assert_eq!(read.unwrap(), format!(r#"{{"count":{count}}}"#));
+    }
 }

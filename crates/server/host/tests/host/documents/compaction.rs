@@ -172,3 +172,20 @@ async fn deleting_a_room_removes_its_document_data_from_all_replicas() {
         eventually("nothing is left of it", || !held.stores_document_data(host)).await;
     }
 }
+
+#[tokio::test]
+async fn loaded_document_gets_the_updates_that_a_compaction_has_merged() {
+    let cluster = Cluster::start(ONE_HOST).await;
+    let (_, _, ada) = cluster.with_room("lab", "ada").await;
+    let room = ada.get_room("lab").await.unwrap().room.unwrap().uid.parse().unwrap();
+    let (held, mut author) = (Held { cluster: &cluster, shard: cluster.shard_of("lab"), room }, replica(1));
+    ada.push(NOTES, author.insert(TEXT, 0, "begin").unwrap()).await.unwrap();
+    assert_eq!(ada.value_at("/text").await.unwrap(), r#""begin""#);
+    for letter in ["a", "b"] {
+        let base = || held.header(0).map(|header| header.base_revision);
+        let before = base();
+        push_enough_to_trigger_compaction(&ada, &mut author, letter).await;
+        eventually("a new base", || base() > before).await;
+    }
+    assert!(ada.value_at("/text").await.unwrap() == format!("{:?}", author.text(TEXT)));
+}
