@@ -33,6 +33,7 @@ mod reads;
 mod rooms;
 mod sessions;
 mod state;
+mod waits;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -65,7 +66,7 @@ pub enum Verdict {
 type Check = fn(&History, usize) -> Vec<String>;
 
 /// All invariants, with their names and check functions.
-pub const INVARIANTS: [(&str, Check); 35] = [
+pub const INVARIANTS: [(&str, Check); 40] = [
     ("revisions agree with real time", order::check_real_time_order),
     ("one revision for each change", order::unique),
     ("acknowledged messages are in the log", acknowledged::messages),
@@ -113,6 +114,17 @@ pub const INVARIANTS: [(&str, Check); 35] = [
     ("each job of a pool ends once", |history, room| jobs::run(history, room, jobs::ends_once)),
     ("a stream has each acknowledged append once", |history, room| jobs::run(history, room, jobs::keeps_appends)),
     ("readers get the text of their stream", |history, room| jobs::run(history, room, jobs::readers_agree)),
+    ("an acknowledged signal is consumed once", |history, room| {
+        waits::run(history, room, waits::consumes_each_signal_once)
+    }),
+    ("a parked job wakes, and commits once", |history, room| waits::run(history, room, waits::wakes_and_commits_once)),
+    ("a wait's value never changes", |history, room| waits::run(history, room, waits::waits_keep_their_values)),
+    ("each spawn has one child, and gets its result", |history, room| {
+        waits::run(history, room, waits::is_the_only_child_of_its_spawn)
+    }),
+    ("a cancelled parent leaves no child running", |history, room| {
+        waits::run(history, room, waits::ends_with_a_cancelled_parent)
+    }),
 ];
 
 /// Checks a run's history. `demand` is the minimum activity required for the run to pass.

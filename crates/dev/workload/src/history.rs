@@ -11,6 +11,7 @@ mod queue;
 mod rare_call;
 mod state;
 pub mod value;
+mod wait;
 
 use std::fs::File;
 use std::io::BufWriter;
@@ -33,6 +34,7 @@ pub use state::{
     ChangeKind, Entry, EntryAction, EntryChange, EntryWrite, RetainedEntryChanges, SnapshotWithLaterChanges, Watch,
 };
 pub use value::{Value, Values, tokens};
+pub use wait::{EndedWait, Spawn, WaitEnd, WaitHistory, WaitingJob};
 
 /// Format identifier stored in each history file.
 pub const FORMAT: &str = "conclave-history/1";
@@ -63,6 +65,8 @@ pub struct History {
     pub files: FileHistory,
     #[serde(default)]
     pub jobs: JobHistory,
+    #[serde(default)]
+    pub waits: WaitHistory,
     pub faults: Vec<Fault>,
     /// The final state of each room.
     pub endings: Vec<Ending>,
@@ -291,6 +295,7 @@ impl History {
             commits: CommitHistory::default(),
             files: FileHistory::default(),
             jobs: JobHistory::new(),
+            waits: WaitHistory::new(),
             faults: Vec::new(),
             endings: Vec::new(),
         }

@@ -31,6 +31,7 @@ mod rich_sender;
 mod sender;
 mod state;
 mod stream_consumer;
+mod waits;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -148,6 +149,7 @@ impl Workload {
         if workload.load.has_files {
             files::start_actors(&mut workload);
         }
+        waits::start_actors(&mut workload);
         Ok(workload)
     }
 

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::commits::counts;
-use crate::history::{Answer, Call, ChangeKind, DeadLetterReason, History, JobRecord, Operation, Outcome, RareOutcome};
+use crate::history::{
+    Answer, Call, ChangeKind, Conclusion, DeadLetterReason, History, JobRecord, Operation, Outcome, RareOutcome,
+    WaitEnd, WaitHistory, WaitingJob,
+};
 
 /// Outcome counts for one kind of operation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -147,8 +150,17 @@ impl Tally {
     /// occur.
     pub const COMMIT_EVENTS: [&str; 7] = counts::EVENTS;
 
-    pub const JOB_EVENTS: [&str; 4] =
-        ["job committed in a pool", "cancelled job", "restarted stream", "stream read to its end"];
+    pub const JOB_EVENTS: [&str; 9] = [
+        "job committed in a pool",
+        "cancelled job",
+        "restarted stream",
+        "stream read to its end",
+        "job that parked and committed",
+        "job that consumed a signal",
+        "job whose wait timed out",
+        "job whose child failed",
+        "child cancelled with its parent",
+    ];
 
     /// Names of the events with files that the checker counts.
     pub const FILE_EVENTS: [&str; 2] = ["acknowledged change of a file", "verified download"];
@@ -189,7 +201,9 @@ impl Tally {
             |job| job.readings.iter().any(|read| read.state.is_some()),
         ];
         let job_events = job_events.map(|has_happened| history.jobs.values().filter(has_happened).count() as u64);
-        tally.sights.extend(Tally::JOB_EVENTS.into_iter().zip(job_events));
+        tally
+            .sights
+            .extend(Tally::JOB_EVENTS.into_iter().zip(job_events.into_iter().chain(wait_events(&history.waits))));
         for fault in &history.faults {
             *tally.faults.entry(fault.kind.clone()).or_default() += 1;
         }
@@ -248,6 +262,20 @@ impl Tally {
     pub fn total_fault_count(&self) -> u64 {
         self.faults.values().sum()
     }
+}
+
+/// Returns the counts of the last five [`Tally::JOB_EVENTS`].
+fn wait_events(jobs: &WaitHistory) -> [u64; 5] {
+    let count =
+        |has_happened: &dyn Fn(&WaitingJob) -> bool| jobs.values().filter(|job| has_happened(job)).count() as u64;
+    let count_waits = |end| count(&|job| job.waits.iter().any(|wait| wait.end == end));
+    [
+        count(&|job| job.parkings > 0 && job.final_state() == Some(Conclusion::Complete)),
+        count(&|job| job.consumed_signals().next().is_some()),
+        count_waits(WaitEnd::TimedOut),
+        count_waits(WaitEnd::Child(Conclusion::Failed, None)),
+        count(&|job| job.is_orphan(jobs) && job.final_state() == Some(Conclusion::Cancelled)),
+    ]
 }
 
 fn large_items(operation: &Operation) -> usize {

@@ -34,7 +34,7 @@ pub struct StreamPart {
     pub state: Option<Conclusion>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Conclusion {
     Complete,
     Failed,

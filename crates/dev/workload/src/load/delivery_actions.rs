@@ -119,6 +119,7 @@ async fn nack(
         default_delay: None,
         reason: "as the dice fell".to_owned(),
         request_id: attached.map_or_else(|| request_id(actor, "nack", OPTIONS_QUEUE, &deliveries), |_| String::new()),
+        spare: false,
     };
     let delay_ms = delay.map(|delay| delay.as_millis() as u64);
     let call = Call::Nack { queue: OPTIONS_QUEUE, deliveries, delay_ms, reject };

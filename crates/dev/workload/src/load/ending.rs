@@ -27,7 +27,7 @@ use super::listeners::Copy;
 use super::queues::{QUEUES, dead_letters};
 use super::recorder::Recorder;
 use super::reply::CallResult;
-use super::{DOCUMENTS, commits, document_name, files, jobs, queue_name, state};
+use super::{DOCUMENTS, commits, document_name, files, jobs, queue_name, state, waits};
 use crate::dice::Dice;
 use crate::history::{Answer, Call, DeadLetter, Delivery, DocumentCopy, Ending, Transcript};
 use crate::news::root_text_from_json;
@@ -73,6 +73,8 @@ pub async fn read(
         .context("read the files back")?;
     let [reader, worker] = [(); 2].map(|()| actor_for_final_phase(client, recorder, 0, ""));
     Box::pin(jobs::read_back(&reader, worker)).await.context("read the jobs back")?;
+    let [reader, worker] = [(); 2].map(|()| actor_for_final_phase(client, recorder, 0, ""));
+    Box::pin(waits::read_back(&reader, worker)).await.context("read the waiting jobs back")?;
     Ok((transcripts, endings))
 }
 

@@ -11,7 +11,8 @@ use tokio::sync::watch;
 use super::Workload;
 use super::actor::{Actor, pace};
 use super::files::{call, until_stopped};
-pub use readers::read_back;
+pub use readers::{found, number, read_back, read_outcome};
+pub use worker::{commit_request, consume_request};
 
 pub const ROOMS: [&str; 3] = ["pooled-a", "pooled-b", "pooled-c"];
 const QUEUE: &str = "prompts";

@@ -14,7 +14,7 @@ use super::MAX_OPERATIONS;
 use crate::checks::Tally;
 use crate::history::{
     Call, CommitHistory, Consumption, Fault, FileHistory, History, InfrequentCall, InfrequentOperationRecord,
-    JobRecord, Operation, Outcome, QueueRules, RareOutcome, StreamDelivery, Watch,
+    JobRecord, Operation, Outcome, QueueRules, RareOutcome, StreamDelivery, WaitHistory, WaitingJob, Watch,
 };
 
 pub struct Recorder {
@@ -144,6 +144,14 @@ impl Recorder {
 
     pub fn job_names(&self) -> Vec<String> {
         self.lock().jobs.keys().cloned().collect()
+    }
+
+    pub fn with_waiting_job<T>(&self, name: &str, update: impl FnOnce(&mut WaitingJob) -> T) -> T {
+        update(self.lock().waits.entry(name.to_owned()).or_default())
+    }
+
+    pub fn waiting_jobs(&self) -> WaitHistory {
+        self.lock().waits.clone()
     }
 
     /// Records the invocation of one of the less frequent operations.

@@ -1,7 +1,6 @@
 //! Follows the streams of jobs during the run, and reads all jobs at its end.
 
 use anyhow::{Result, ensure};
-use bytes::Bytes;
 use conclave_client::{ClientError, UpdateKind};
 use conclave_proto::v1::*;
 use tokio::sync::watch;
@@ -80,22 +79,31 @@ pub async fn read_back(reader: &Actor, mut worker: Actor) -> Result<()> {
 }
 
 async fn read_ending(actor: &Actor, name: &str) -> Result<Option<JobEnding>> {
+    let Some(outcome) = read_outcome(actor, name).await? else { return Ok(None) };
+    ensure!(outcome.state.is_some(), "the pool does not finish the job");
+    let stream = found(call(actor, ReadStreamRequest { name: name_in("streams", name), offset: 0 }).await)?;
+    let stream = stream.and_then(|found| Some(extended(&StreamPart::default(), &found.piece?)));
+    Ok(Some(JobEnding { stream, ..outcome }))
+}
+
+/// Reads a job's state, result and counter, but not its stream.
+pub async fn read_outcome(actor: &Actor, name: &str) -> Result<Option<JobEnding>> {
     let job = found(call(actor, GetJobRequest { name: name.into() }).await)?;
     let Some(job) = job.and_then(|found| found.job) else { return Ok(None) };
-    let state = conclusion(job.state().as_str_name());
-    ensure!(state.is_some(), "the pool does not finish {job:?}");
     let counter = found(call(actor, GetEntryRequest { name: name_in("state", name), ..Default::default() }).await)?;
-    let stream = found(call(actor, ReadStreamRequest { name: name_in("streams", name), offset: 0 }).await)?;
-    let number = |text: Bytes| str::from_utf8(&text).ok()?.parse().ok();
     Ok(Some(JobEnding {
-        state,
-        result: job.result.and_then(|result| number(result.data)),
-        commits: counter.and_then(|found| number(found.entry?.value)).unwrap_or(0),
-        stream: stream.and_then(|found| Some(extended(&StreamPart::default(), &found.piece?))),
+        state: conclusion(job.state().as_str_name()),
+        result: job.result.and_then(|result| number(&result.data)),
+        commits: counter.and_then(|found| number(&found.entry?.value)).unwrap_or(0),
+        stream: None,
     }))
 }
 
-fn found<T>(answer: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+pub fn number(text: &[u8]) -> Option<u32> {
+    str::from_utf8(text).ok()?.parse().ok()
+}
+
+pub fn found<T>(answer: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     answer.map(Some).or_else(|error| if error.code == Code::NotFound { Ok(None) } else { Err(error) })
 }
 

@@ -20,15 +20,7 @@ pub async fn work(mut actor: Actor) {
 }
 
 pub async fn consume(actor: &mut Actor, is_unreliable: bool) -> Result<(), ClientError> {
-    let request = ConsumePoolRequest {
-        name: format!("pools/{QUEUE}"),
-        rooms: "pooled-*".into(),
-        consumer: format!("worker-{}", actor.number),
-        window: 2,
-        lease: Some(duration_of_ms(if is_unreliable { LEASE_MS } else { 5 * LEASE_MS })),
-        held_only: false,
-    };
-    let mut stream = actor.client.stream(request).await?;
+    let mut stream = actor.client.stream(consume_request(actor, QUEUE, is_unreliable)).await?;
     while let Some(response) = stream.message().await?.filter(|_| !is_unreliable || actor.dice.roll(20) > 0) {
         for PoolDelivery { room, delivery, .. } in response.deliveries {
             let id = delivery.and_then(|delivery| delivery.id).unwrap_or_default();
@@ -40,6 +32,34 @@ pub async fn consume(actor: &mut Actor, is_unreliable: bool) -> Result<(), Clien
         }
     }
     Ok(())
+}
+
+pub fn consume_request(actor: &Actor, queue: &str, is_unreliable: bool) -> ConsumePoolRequest {
+    ConsumePoolRequest {
+        name: format!("pools/{queue}"),
+        rooms: "pooled-*".into(),
+        consumer: format!("worker-{}", actor.number),
+        window: 2,
+        lease: Some(duration_of_ms(if is_unreliable { LEASE_MS } else { 5 * LEASE_MS })),
+        held_only: false,
+    }
+}
+
+/// Returns the commit that ends a job with its attempt as the result, and raises the job's counter.
+pub fn commit_request(room: &str, queue: &str, id: DeliveryId) -> CommitRequest {
+    let (name, attempt) = (format!("rooms/{room}/jobs/{queue}-{}", id.item), id.attempt);
+    let result = Some(JobValue { data: attempt.to_string().into(), ..Default::default() });
+    let writes = [
+        Kind::AddToEntry(AddToEntryRequest { name: name_in("state", &name), delta: 1, ..Default::default() }),
+        Kind::UpdateJob(UpdateJobRequest { name, attempt, result, ..Default::default() }),
+        Kind::AckDeliveries(AckDeliveriesRequest {
+            parent: format!("rooms/{room}/queues/{queue}"),
+            deliveries: vec![id],
+            ..Default::default()
+        }),
+    ];
+    let writes = writes.map(|kind| CommitWrite { kind: Some(kind) }).into();
+    CommitRequest { parent: format!("rooms/{room}"), writes, ..Default::default() }
 }
 
 struct Attempt {
@@ -92,20 +112,8 @@ impl Attempt {
     }
 
     async fn commit(&self, actor: &Actor) -> Result<(), ClientError> {
-        let (name, attempt) = (self.name.clone(), self.id.attempt);
-        let result = Some(JobValue { data: attempt.to_string().into(), ..Default::default() });
-        let writes = [
-            Kind::AddToEntry(AddToEntryRequest { name: name_in("state", &name), delta: 1, ..Default::default() }),
-            Kind::UpdateJob(UpdateJobRequest { name, attempt, result, ..Default::default() }),
-            Kind::AckDeliveries(AckDeliveriesRequest {
-                parent: self.queue(),
-                deliveries: vec![self.id],
-                ..Default::default()
-            }),
-        ];
-        let writes = writes.map(|kind| CommitWrite { kind: Some(kind) }).into();
-        call(actor, CommitRequest { parent: format!("rooms/{}", self.room), writes, ..Default::default() }).await?;
-        actor.recorder.with_job(&self.name, |job| job.commits.push(attempt));
+        call(actor, commit_request(&self.room, QUEUE, self.id)).await?;
+        actor.recorder.with_job(&self.name, |job| job.commits.push(self.id.attempt));
         Ok(())
     }
 
