@@ -9,7 +9,8 @@ use conclave_proto::methods::Call as _;
 use conclave_proto::status::reason_of;
 use conclave_proto::v1::{ErrorReason, JobValue, SignalJobRequest};
 use http::header::{
-    ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    ALLOW, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
@@ -49,8 +50,13 @@ pub fn service(core: &Arc<Core>, authority: &Arc<Authority>) -> HttpService {
     });
     let pages = ServiceBuilder::new().load_shed().concurrency_limit(core.places.max_unverified_calls()).service(pages);
     HttpService::new(service_fn(move |request: Request<Body>| {
+        // Over HTTP/2, the server does not leave out the body by itself.
+        let is_head = request.method() == Method::HEAD;
         let page = pages.clone().oneshot(request.into_parts().0);
-        async move { Ok(page.await.unwrap_or(Page::Unavailable).into_response()) }
+        async move {
+            let response = page.await.unwrap_or(Page::Unavailable).into_response();
+            Ok(response.map(|html| if is_head { Body::empty() } else { Body::new(html) }))
+        }
     }))
 }
 
@@ -94,7 +100,7 @@ impl Page {
         }
     }
 
-    fn into_response(self) -> Response<Body> {
+    fn into_response(self) -> Response<String> {
         let (status, title, advice) = self.wording();
         let details = match &self {
             Page::Confirm(signal) => describe(signal) + "<form method=\"post\"><button>Confirm</button></form>\n",
@@ -102,7 +108,9 @@ impl Page {
             _ => String::new(),
         };
         let html = format!("{HEAD}<title>{title}</title>\n<h1>{title}</h1>\n<p>{advice}</p>\n{details}");
-        let mut response = Response::new(Body::new(html));
+        let length = HeaderValue::from(html.len());
+        let mut response = Response::new(html);
+        response.headers_mut().insert(CONTENT_LENGTH, length);
         *response.status_mut() = status;
         // The URL is a secret, so it must reach no cache and no `Referer` header.
         for (name, value) in [
