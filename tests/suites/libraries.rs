@@ -2,12 +2,14 @@
 //!
 //! [`scenarios`] checks both libraries alike, through a small program in each language, the [`Player`].
 
+mod both;
 mod nginx;
 mod program;
 mod python;
 mod scenarios;
 mod short;
 mod typescript;
+mod waits;
 
 use std::path::{Path, PathBuf};
 
@@ -70,7 +72,7 @@ impl Stages {
         let mut install = Command::new(program);
         install.args(arguments).current_dir(checkout::root());
         let installing = Program::start(install)?;
-        let (mut checks, scenarios) = try_join(Box::pin(Stage::start(1)), Box::pin(Stage::start(3))).await?;
+        let (mut checks, scenarios) = try_join(Box::pin(Stage::start(1, 1)), Box::pin(Stage::start(3, 1))).await?;
         let tables = TableServer::start(checks.cluster.get_mut(), &[]).await?;
         installing.finish().await.context("cannot install the library")?;
         Ok(Stages { checks, scenarios, _tables: tables })
@@ -78,8 +80,8 @@ impl Stages {
 }
 
 impl Stage {
-    async fn start(hosts: usize) -> Result<Stage> {
-        let cluster = Cluster::start_with(hosts, 1, &[STABLE_LEADERS]).await?;
+    async fn start(hosts: usize, shards: u16) -> Result<Stage> {
+        let cluster = Cluster::start_with(hosts, shards, &[STABLE_LEADERS]).await?;
         let client = cluster.client_with_room("checker", "stage").await?;
         cluster.wait_for_latest_feature_level().await?;
         let (address, token) = (cluster.address(), cluster.token("player").await?);

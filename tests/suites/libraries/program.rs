@@ -28,10 +28,14 @@ impl Program {
     }
 
     pub async fn line(&mut self) -> Result<String> {
+        let line = timeout(LINE_WITHIN, self.next_line()).await.context("the program prints nothing")??;
+        line.context("the program has ended")
+    }
+
+    /// Waits without a time limit. Returns `None` at the end of the output.
+    pub async fn next_line(&mut self) -> Result<Option<String>> {
         let mut line = String::new();
-        timeout(LINE_WITHIN, self.output.read_line(&mut line)).await.context("the program prints nothing")??;
-        ensure!(!line.is_empty(), "the program has ended");
-        Ok(line.trim_end().to_owned())
+        Ok((self.output.read_line(&mut line).await? > 0).then(|| line.trim_end().to_owned()))
     }
 
     pub async fn say(&mut self, line: &str) -> Result<()> {
