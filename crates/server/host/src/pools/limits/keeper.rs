@@ -23,11 +23,12 @@ use crate::shard::Shard;
 /// Longest time between two responses. Before such a response, the keeper confirms that it still leads.
 pub(super) const HEARTBEAT: Duration = Duration::from_secs(1);
 
+pub type PoolName = (ProjectId, QueueName);
 pub type Responses = mpsc::Sender<Result<ExchangePermitsResponse, Status>>;
 
 /// The keepers of one led shard. Each lasts while a host has a link to it.
 #[derive(Default)]
-pub struct Keepers(Mutex<BTreeMap<(ProjectId, QueueName), Weak<Mutex<Keeper>>>>);
+pub struct Keepers(Mutex<BTreeMap<PoolName, Weak<Mutex<Keeper>>>>);
 
 struct Keeper {
     ledger: Ledger,
@@ -47,13 +48,13 @@ struct Link {
     keeper: Arc<Mutex<Keeper>>,
     number: LinkNumber,
     wake: Arc<Notify>,
-    pool: (ProjectId, QueueName),
+    pool: PoolName,
 }
 
 /// Fails unless this host leads the pool's home shard. The future serves the stream.
 pub async fn accept(
     serving: &Serving,
-    pool: (ProjectId, QueueName),
+    pool: PoolName,
     requests: Streaming<ExchangePermitsRequest>,
     responses: Responses,
 ) -> Result<impl Future<Output = ()> + use<>, Fault> {
@@ -68,7 +69,7 @@ pub async fn accept(
 }
 
 impl Keepers {
-    fn link(&self, pool: (ProjectId, QueueName), shard_count: u16) -> Link {
+    fn link(&self, pool: PoolName, shard_count: u16) -> Link {
         let mut keepers = self.0.lock();
         keepers.retain(|_, keeper| keeper.strong_count() > 0);
         let keeper = keepers.get(&pool).and_then(Weak::upgrade).unwrap_or_else(|| {
