@@ -29,7 +29,7 @@ async fn piece(reader: &mut EventStream<FollowStreamRequest>) -> Result<StreamPi
 
 impl TestCluster {
     /// Makes the requests in the room `lab`. Each answer must contain the given text.
-    async fn expect(&self, token: &str, rows: impl IntoIterator<Item = (&str, Value, &str)>) -> Result<()> {
+    pub(super) async fn expect(&self, token: &str, rows: impl IntoIterator<Item = (&str, Value, &str)>) -> Result<()> {
         for (line, body, expected) in rows {
             let (_, answer) = self.ask(token, &line.replacen(' ', " rooms/lab/", 1), body).await?;
             assert!(answer.to_string().contains(expected), "{line}: {answer} lacks {expected}");
@@ -101,6 +101,26 @@ async fn sender_controls_only_its_own_jobs_and_uncollected_results_expire() -> R
     cluster.wait_for(1, "rooms/lab/queues/q/jobs").await?;
     advance(HOUR).await;
     cluster.wait_for(0, "rooms/lab/queues/q/jobs").await.map(drop)
+}
+
+#[tokio::test]
+async fn reader_of_a_job_never_gets_the_stream_of_another() -> Result<()> {
+    let cluster = TestCluster::start().await?;
+    let owner = cluster.add_room("lab").await?;
+    let answer = |job: &str| json!({"writer": {"job": job, "attempt": 1}, "text": job});
+    let ack = |item: u64| json!({"deliveries": [{"item": item, "attempt": 1}]});
+    cluster.must("POST rooms/lab/queues/q/items", json!({"items": vec![json!({"keepResult": "60s"}); 3]})).await?;
+    cluster.must("POST rooms/lab/queues/q:receive", json!({"maxItems": 3})).await?;
+    cluster.must("POST rooms/lab/streams/a", answer("q-1")).await?;
+    cluster.must("POST rooms/lab/queues/q:ack", ack(1)).await?;
+    let mut second = owner.follow_stream(FollowStreamRequest { job: "q-2".into(), ..follow() }).await?;
+    let mut third = owner.follow_stream(FollowStreamRequest { job: "q-3".into(), ..follow() }).await?;
+    cluster.must("DELETE rooms/lab/streams/a", Value::Null).await?;
+    cluster.must("POST rooms/lab/streams/a", answer("q-2")).await?;
+    assert_eq!(piece(&mut second).await?.data, "q-2");
+    cluster.must("POST rooms/lab/queues/q:ack", ack(3)).await?;
+    assert_eq!(piece(&mut third).await.unwrap_err().reason, Some(ErrorReason::StreamNotFound));
+    Ok(())
 }
 
 #[tokio::test]
