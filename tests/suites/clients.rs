@@ -8,6 +8,8 @@
 //! A second program in each language uses `Commit` to process each job exactly once. The test of that program checks
 //! the result by reading the room afterwards.
 
+mod pool;
+
 use std::path::Path;
 use std::time::Duration;
 

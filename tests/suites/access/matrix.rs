@@ -28,9 +28,9 @@ use crate::access::signer::{HOUR_SECONDS, Signer};
 /// room.
 const OTHER_ROOM: &str = "elsewhere";
 /// Every scope that a participant token can have, except `admin`, which would include most of the others.
-const ALL_SCOPES: &str = "rooms.read rooms.write rooms.list queues.send queues.receive queues.list messaging.broadcast \
-                          messaging.send messaging.read messaging.list sync state files calls.call calls.serve secrets \
-                          manage sql tables memory keys streams";
+const ALL_SCOPES: &str = "rooms.read rooms.write rooms.list queues.send queues.receive queues.signal queues.list \
+                          messaging.broadcast messaging.send messaging.read messaging.list sync state files \
+                          calls.call calls.serve secrets manage sql tables memory keys streams";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[expect(clippy::print_stdout, reason = "the matrix is a result that people read")]
@@ -122,7 +122,8 @@ impl Credentials {
         sample: &Sample,
         room: &str,
     ) -> Result<Vec<(&'static str, Option<Cell>)>> {
-        let concerns_rooms = !matches!(method.kind, Kind::Project | Kind::Limits);
+        let concerns_rooms =
+            !matches!(method.kind, Kind::Project | Kind::Limits) || method.path.contains(".PoolService/");
         let is_frame = method.frame_field.is_some();
         let (valid, other_project_reason) = match sample.scope {
             Scope::Operator => (&fixture.operator_token, Some(ScopeMissing)),
@@ -149,7 +150,7 @@ impl Credentials {
         // RedeemInvite is refused in this test, because the sample request names a room other than the invite's room.
         let describes_caller = method.kind == Kind::Project && method.scope == Scope::None;
         let reports_usage = method.path.contains(".UsageService/") || method.path.contains(".ModelService/");
-        let serves_operators = method.kind == Kind::Project || reports_usage;
+        let serves_operators = (method.kind == Kind::Project && !concerns_rooms) || reports_usage;
         let operator_reason = (!serves_operators && method.scope != Scope::Operator).then_some(ScopeMissing);
         // No credential of a user has the scope `system`.
         let valid = Cell::new(valid, (sample.scope == Scope::System).then_some(ScopeMissing));

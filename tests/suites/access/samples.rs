@@ -53,7 +53,9 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
         "HistoryService" => Box::pin(history(client, room)).await?,
         "StateService" => state(client, room).await?,
         "FileService" => files::samples(client, room).await?,
-        "JobService" | "StreamService" | "PoolService" => Box::pin(jobs::samples(client, room)).await?,
+        "JobService" | "SignalUrlService" | "StreamService" | "PoolService" => {
+            Box::pin(jobs::samples(client, room)).await?
+        }
         "QueueService" => queues(client, room).await?,
         "DocumentService" => documents(client, room).await?,
         "ParticipantService" => participants(client, room).await?,

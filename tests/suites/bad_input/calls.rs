@@ -4,6 +4,7 @@ pub mod commits;
 pub mod documents;
 mod files;
 mod from_frame;
+mod jobs;
 mod limits;
 pub mod messages;
 pub mod participants;
@@ -18,6 +19,7 @@ mod versions;
 use anyhow::{Result, bail};
 use bytes::Bytes;
 use conclave_client::ClientError;
+use conclave_proto::methods;
 use conclave_proto::v1::{
     AckDeliveriesRequest, CreateRoomRequest, DeliveryId, GetRoomRequest, NewItem, ReceiveItemsRequest,
     SendItemsRequest, UpdateRoomRequest,
@@ -73,6 +75,10 @@ fn call(name: &'static str, method: &'static str, request: impl Message, expecte
     bytes(name, method, vec![request.encode_to_vec().into()], expected)
 }
 
+fn row<R: methods::Call>(what: &'static str, request: R, expected: Expected) -> Call {
+    call(what, R::METHOD.path.trim_start_matches("/conclave.v1."), request, expected)
+}
+
 fn bytes(name: &'static str, method: &'static str, messages: Vec<Bytes>, expected: Expected) -> Call {
     Call { name, caller: As::Admin, method, messages, expected }
 }
@@ -114,6 +120,7 @@ pub fn table(place: &Fixture) -> Vec<Call> {
     all.extend(queues::table());
     all.extend(state::table());
     all.extend(files::table());
+    all.extend(jobs::table());
     all.extend(commits::table());
     all.extend(state_scopes::table(place));
     all.extend(scopes::matrix(place));

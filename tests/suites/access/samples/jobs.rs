@@ -1,4 +1,4 @@
-//! The sample requests of `JobService`, `StreamService` and `PoolService`.
+//! The sample requests of `JobService`, `SignalUrlService`, `StreamService` and `PoolService`.
 
 use anyhow::Result;
 use conclave_client::Client;
@@ -15,7 +15,15 @@ pub async fn samples(client: &Client, room: &str) -> Result<Vec<Sample>> {
     client.call(append.clone()).await?;
     client.call(request!(SendItemsRequest { parent: queue, items: [request!(NewItem { keep_result: hour })] })).await?;
     client.call(request!(ReceiveItemsRequest { parent: queue, lease: hour })).await?;
+    let wait = |step: &str| request!(BeginJobWaitRequest { name: job, attempt: 1_u32, step: step, signal: "approval" });
+    for step in ["first-wait", "second-wait"] {
+        client.call(wait(step)).await?;
+    }
+    let (step, item) = ("child", NewItem::default());
+    let spawn = request!(SpawnJobRequest { name: job, attempt: 1_u32, step: step, queue: "q", item: item });
+    let without_signal = &["queues.signal=another", "queues.submit=another", "queues.receive", "queues.list"];
     let of_other_queue = &["queues.send=another", "queues.receive=another", "queues.list"];
+    let limits = request!(PoolSettings { concurrency: 5_u32 });
     Ok(vec![
         sample(GetJobRequest { name: job.clone() }).refused_with(of_other_queue),
         sample(WatchJobRequest { name: job.clone() }).refused_with(of_other_queue),
@@ -24,6 +32,13 @@ pub async fn samples(client: &Client, room: &str) -> Result<Vec<Sample>> {
         sample(request!(ListJobsRequest { parent: queue })),
         sample(request!(UpdateJobRequest { name: job, attempt: 1_u32, progress: JobValue::default() })),
         sample(GetJobStepRequest { name: job.clone(), step: "a".into() }),
+        sample(request!(ListJobStepsRequest { parent: job })),
+        sample(request!(ListJobWaitsRequest { parent: room })).needing(Scope::QueuesRead).filtering("first-wait"),
+        sample(wait("third-wait")),
+        sample(spawn).refused_with(&["queues.receive", "queues.submit=another", "queues.signal"]),
+        sample(request!(ParkJobRequest { name: job, attempt: 1_u32, steps: ["first-wait".to_owned()] })),
+        sample(request!(SignalJobRequest { name: job, signal: "approval" })).refused_with(without_signal),
+        sample(request!(SignSignalUrlRequest { name: job, signal: "approval" })).refused_with(without_signal),
         sample(append),
         sample(request!(CloseStreamRequest { name: stream })),
         sample(request!(DeleteStreamRequest { name: stream })),
@@ -33,5 +48,9 @@ pub async fn samples(client: &Client, room: &str) -> Result<Vec<Sample>> {
         sample(request!(ConsumePoolRequest { name: "pools/q", rooms: rooms })).not_needing_existing_room(),
         sample(GetPoolRequest { name: "pools/q".into(), rooms: rooms.into(), ..Default::default() })
             .not_needing_existing_room(),
+        sample(request!(ConfigurePoolRequest { name: "pools/limited", settings: limits })).not_needing_existing_room(),
+        sample(GetPoolSettingsRequest { name: "pools/limited".into() }).not_needing_existing_room(),
+        sample(ListPoolSettingsRequest {}).not_needing_existing_room(),
+        sample(DeletePoolSettingsRequest { name: "pools/limited".into() }).not_needing_existing_room(),
     ])
 }

@@ -1,6 +1,5 @@
 //! Invalid requests to `FileService` with one mistake each. None of them creates a file or an upload.
 
-use conclave_proto::methods;
 use conclave_proto::v1::{
     CreateUploadRequest, ErrorReason, FileCondition, FileLimits, FinishUploadRequest, GetFileRequest, ListFilesRequest,
     ListUploadsRequest, MoveFileRequest, PutFileRequest, ReadFileRequest, UpdateFileLimitsRequest, UploadPartRequest,
@@ -9,16 +8,12 @@ use conclave_proto::v1::{
 use prost_types::Duration;
 use tonic::Code;
 
-use super::{Call, call};
-use crate::bad_input::expected::{Expected, ahead, invalid, invalid_name_error, refused, too_large};
+use super::{Call, row};
+use crate::bad_input::expected::{ahead, invalid, invalid_name_error, refused, too_large};
 use crate::bad_input::place::ROOM;
 
 pub fn table() -> Vec<Call> {
     [paths(), writes(), uploads(), reads()].into_iter().flatten().collect()
-}
-
-fn row<R: methods::Call>(what: &'static str, request: R, expected: Expected) -> Call {
-    call(what, R::METHOD.path.trim_start_matches("/conclave.v1."), request, expected)
 }
 
 fn name(path: &str) -> String {
