@@ -97,6 +97,7 @@ def test_project_gets_its_settings_back_and_its_keys_only_with_the_switch(platfo
     tenant("POST rooms/-/services", {"source": {"text": json.dumps(spec)}})
     secret = tenant(f"POST {tenant.rest}/secrets", {"name": "login", "type": "keys", "data": {"user": "ada"}})
     sh(f"{operator} quota set --project {tenant.name} --rooms 1; conclave participants revoke eve --project {tenant.name}")
+    sh("conclave pools configure agent --per-group 5")
     sh(f"{operator} backup create; conclave projects delete {tenant.name} --yes")
 
     report = sh.json(restore)
@@ -110,6 +111,7 @@ def test_project_gets_its_settings_back_and_its_keys_only_with_the_switch(platfo
     assert tenant("GET rooms/-/services/courier")["service"]["paused"]
     assert secret["id"] in str(tenant(f"GET {tenant.rest}/secrets"))
     assert "eve" in sh(f"conclave revocations --project {tenant.name}")
+    assert sh.json("conclave pools settings agent")["per_group"] == 5
     sh.refused("conclave rooms create second", "QUOTA_EXCEEDED")
 
     sh(f"{operator} projects delete {tenant.name} --yes")

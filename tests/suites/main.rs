@@ -40,6 +40,7 @@ mod operation;
 mod page;
 mod parc;
 mod parc_import;
+mod pools;
 mod power;
 mod python;
 mod queues;
