@@ -133,7 +133,7 @@ def job_step(step: v1.JobStep, job: str) -> JobStep:
         value=value_of(unpack(step.value)[1] if step.kind == step.KIND_WORK else step.value),
         number=step.number,
         time=step.time.ToDatetime(UTC) if step.HasField("time") else None,
-        deadline=step.deadline.ToDatetime(UTC) if step.HasField("deadline") else None,
+        deadline=step.expire_time.ToDatetime(UTC) if step.HasField("expire_time") else None,
         signal=step.signal,
         signaller=step.signaller,
         child=step.child,

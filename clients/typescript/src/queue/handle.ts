@@ -139,7 +139,7 @@ export async function* jobsOf(responses: AsyncIterable<WatchJobResponse>): Async
 
 /** @internal */
 export function stepOf(step: ApiStep): JobStep {
-    const { name, number, value, deadline, signal, signaller, child, job } = step;
+    const { name, number, value, expireTime, signal, signaller, child, job } = step;
     return {
         name,
         kind: wordOf(JobStep_Kind, step.kind),
@@ -147,7 +147,7 @@ export function stepOf(step: ApiStep): JobStep {
         number,
         value: valueOf(value && step.kind === JobStep_Kind.WORK ? unpack(value)[1] : value),
         time: date(step.time),
-        deadline: deadline && date(deadline),
+        deadline: expireTime && date(expireTime),
         signal,
         signaller,
         child,

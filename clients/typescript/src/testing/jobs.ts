@@ -126,8 +126,8 @@ export class MemoryJobs {
     beginWait(request: api.BeginJobWaitRequest): number {
         const { step: name, signal, timeout } = request;
         const job = this.held(request);
-        const deadline = timeout && timestampFromMs(this.now + msOf(timeout));
-        const wait = this.#add(job, { name, kind: signal ? Kind.SIGNAL : Kind.SLEEP, signal, deadline });
+        const expireTime = timeout && timestampFromMs(this.now + msOf(timeout));
+        const wait = this.#add(job, { name, kind: signal ? Kind.SIGNAL : Kind.SLEEP, signal, expireTime });
         const early = job.signals.findIndex((given) => given.signal === signal);
         if (early >= 0) this.#endStep(job, wait, State.COMPLETE, job.signals.splice(early, 1)[0]?.value);
         this.moveTo(this.now);
@@ -213,6 +213,6 @@ export function msOf(time?: Duration): number {
     return time ? durationMs(time) : 0;
 }
 
-function deadlineOf({ deadline }: api.JobStep): number {
-    return deadline ? timestampMs(deadline) : Infinity;
+function deadlineOf({ expireTime }: api.JobStep): number {
+    return expireTime ? timestampMs(expireTime) : Infinity;
 }

@@ -52,7 +52,7 @@ pub fn step(name: String, step: Step, stored: Bytes) -> Result<v1::JobStep, Malf
         number: step.number,
         value: (step.source.is_work() || !stored.is_empty()).then(|| value(stored)).transpose()?,
         time: step.time.map(timestamp),
-        deadline: step.deadline().map(timestamp),
+        expire_time: step.deadline().map(timestamp),
         nested: step.source == StepSource::NestedWork,
         ..Default::default()
     };

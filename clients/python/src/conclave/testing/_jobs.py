@@ -134,7 +134,7 @@ class Jobs:
             self.end_step(record, wait, _Step.STATE_COMPLETE, early.value)
         elif request.HasField("timeout"):
             record.deadlines[wait.name] = self.now + seconds
-            wait.deadline.FromMilliseconds(round((self.now + seconds) * 1000))
+            wait.expire_time.FromMilliseconds(round((self.now + seconds) * 1000))
             self.move_clock(self.now)
         return wait
 

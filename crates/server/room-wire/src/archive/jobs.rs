@@ -64,7 +64,7 @@ fn parse_flow(job: &v1::Job, flow: v1::ArchivedJobFlow) -> Parsed<Flow> {
 
 pub(super) fn parse_step(job: JobId, mut stored: v1::JobStep) -> Parsed<Archived> {
     let state = match stored.state() {
-        job_step::State::Open => StepState::Open { deadline: optional_time(stored.deadline)? },
+        job_step::State::Open => StepState::Open { deadline: optional_time(stored.expire_time)? },
         job_step::State::Complete => StepState::Complete,
         job_step::State::Failed => StepState::Failed,
         job_step::State::Cancelled => StepState::Cancelled,

@@ -41,7 +41,7 @@ pub fn wait(wait: &JobStep, output: Output) -> Value {
         Kind::Child => &wait.child,
         _ => &wait.name,
     };
-    let until = wait.deadline.map(|deadline| format!(" until {deadline}")).unwrap_or_default();
+    let until = wait.expire_time.map(|deadline| format!(" until {deadline}")).unwrap_or_default();
     json!(format!("{} {subject}{until}", word(wait.kind().as_str_name())))
 }
 
@@ -56,7 +56,7 @@ fn step_record(step: &JobStep, output: Output) -> Vec<Value> {
         json!(word(step.kind().as_str_name())),
         json!(step.state().as_str_name().trim_start_matches("STATE_").to_lowercase()),
         time(step.time),
-        time(step.deadline),
+        time(step.expire_time),
         optional(&step.signal),
         optional(&step.signaller),
         optional(&step.child),
@@ -79,7 +79,7 @@ fn wait_record(wait: &JobStep) -> Vec<Value> {
         json!(wait.name),
         json!(word(wait.kind().as_str_name())),
         time(wait.time),
-        time(wait.deadline),
+        time(wait.expire_time),
         optional(&wait.signal),
         optional(&wait.child),
     ]

@@ -101,8 +101,8 @@ export function Awaited({ wait: { kind, signal, child } }: { wait: JobStep }): R
 
 /** Describes an open wait, or the way in which a step has ended. */
 export function Outcome({ step }: { step: JobStep }): ReactNode {
-    const { kind, state, signal, signaller, deadline } = step;
-    const until = deadline && ` until ${formatDateTime(deadline)}`;
+    const { kind, state, signal, signaller, expireTime } = step;
+    const until = expireTime && ` until ${formatDateTime(expireTime)}`;
     if (state === State.OPEN && kind === Kind.SLEEP) return `Sleeps${until}`;
     if (state === State.OPEN)
         return (

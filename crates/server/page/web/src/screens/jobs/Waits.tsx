@@ -27,7 +27,7 @@ const COLUMNS: Column<JobStep>[] = [
         width: 64,
         align: "right",
         className: "muted",
-        cell: ({ deadline }) => (deadline ? <Ago time={deadline} /> : "–"),
+        cell: ({ expireTime }) => (expireTime ? <Ago time={expireTime} /> : "–"),
     },
 ];
 const EXAMPLES = {
