@@ -96,9 +96,10 @@ fn modified(path: &Path) -> Option<SystemTime> {
 /// artifact, and rebuilds an artifact whose fingerprint is missing.
 fn delete_fingerprints_newer_than(noted: SystemTime, target: &Path) -> Result<()> {
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    let fingerprints = entries(target).flat_map(|profile| entries(&profile.join(".fingerprint")).collect::<Vec<_>>());
+    let packages = entries(target).flat_map(|profile| entries(&profile.join("build")).collect::<Vec<_>>());
     let ours = |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("conclave"));
-    let files = fingerprints.filter(ours).flat_map(|folder| entries(&folder).collect::<Vec<_>>());
+    let artifacts = packages.filter(ours).flat_map(|package| entries(&package).collect::<Vec<_>>());
+    let files = artifacts.flat_map(|artifact| entries(&artifact.join("fingerprint")).collect::<Vec<_>>());
     for file in files.filter(|file| modified(file).is_some_and(|built| built > noted)) {
         fs::remove_file(&file).with_context(|| file.display().to_string())?;
     }
@@ -164,8 +165,8 @@ mod tests {
             source
         }
 
-        fn fingerprint(&self, artifact: &str, built: SystemTime) -> PathBuf {
-            let folder = self.0.join("target/release/.fingerprint").join(artifact);
+        fn fingerprint(&self, package: &str, built: SystemTime) -> PathBuf {
+            let folder = self.0.join("target/release/build").join(package).join("1/fingerprint");
             fs::create_dir_all(&folder).expect("a folder");
             let file = folder.join("lib");
             File::create(&file).and_then(|file| file.set_modified(built)).expect("a fingerprint");
@@ -251,10 +252,10 @@ mod tests {
         for next_user in ["ours", "theirs"] {
             let folders = Folders::new("unnoted");
             let later = SystemTime::now() + Duration::from_secs(60);
-            let recorded = folders.fingerprint("conclave-host-1", SystemTime::UNIX_EPOCH);
+            let recorded = folders.fingerprint("conclave-host", SystemTime::UNIX_EPOCH);
             folders.claim("ours");
             let (unrecorded, library) =
-                (folders.fingerprint("conclave-room-1", later), folders.fingerprint("tokio-1", later));
+                (folders.fingerprint("conclave-room", later), folders.fingerprint("tokio", later));
             folders.claim(next_user);
             assert_eq!([recorded.exists(), unrecorded.exists(), library.exists()], [true, false, true], "{next_user}");
         }
