@@ -75,7 +75,11 @@ impl Links {
     pub fn grant(&self, host: &str, grant: u32, allows_suspect: bool) {
         if let Some(requests) = self.links.get(host).and_then(|link| link.requests.as_ref()) {
             // A host has one grant at a time, so this fails only on a broken stream, whose loss is reported.
-            let _ = requests.try_send(Part::Data(framed(&DrawItemsRequest { grant, allows_suspect, ..Default::default() })));
+            let _ = requests.try_send(Part::Data(framed(&DrawItemsRequest {
+                grant,
+                allows_suspect,
+                ..Default::default()
+            })));
         }
     }
 }
