@@ -20,6 +20,12 @@ pub const MAX_CONTENT_TYPE_BYTES: usize = 128;
 /// item reads them.
 pub const MAX_HEADERS_BYTES: usize = 16 << 10;
 
+/// True for `application/json`, and for a media type that ends in `+json`.
+pub fn is_json(content_type: &str) -> bool {
+    let kind = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    kind == "application/json" || kind.ends_with("+json")
+}
+
 /// A `SendItemsRequest` in which each item has only a body and possibly a content type. All items are within the size
 /// limits. Most sends have this form.
 #[derive(Debug, Clone, PartialEq, Eq)]

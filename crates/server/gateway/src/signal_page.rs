@@ -5,6 +5,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use conclave_proto::items::is_json;
 use conclave_proto::methods::Call as _;
 use conclave_proto::status::reason_of;
 use conclave_proto::v1::{ErrorReason, JobValue, SignalJobRequest};
@@ -58,11 +59,6 @@ pub fn service(core: &Arc<Core>, authority: &Arc<Authority>) -> HttpService {
             Ok(response.map(|html| if is_head { Body::empty() } else { Body::new(html) }))
         }
     }))
-}
-
-pub fn is_json(value: &JobValue) -> bool {
-    let kind = value.content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    kind == "application/json" || kind.ends_with("+json")
 }
 
 async fn answer(core: Arc<Core>, authority: &Arc<Authority>, head: &Parts) -> Result<Page, Status> {
@@ -164,7 +160,7 @@ fn describe(signal: &SignalJobRequest) -> String {
 
 /// Returns the value as its signer wrote it, but a JSON string without its quotes.
 fn text_of(value: &JobValue) -> String {
-    let string = is_json(value).then(|| serde_json::from_slice(&value.data).ok()).flatten();
+    let string = is_json(&value.content_type).then(|| serde_json::from_slice(&value.data).ok()).flatten();
     let text = string.or_else(|| String::from_utf8(value.data.to_vec()).ok());
     text.unwrap_or_else(|| format!("{} bytes of data", value.data.len()))
 }

@@ -11,11 +11,6 @@ use conclave_types::limits::{
 
 use crate::faults::Fault;
 
-pub fn is_json(content_type: &str) -> bool {
-    let kind = content_type.split(';').next().unwrap_or_default().trim();
-    kind.eq_ignore_ascii_case("application/json") || kind.to_ascii_lowercase().ends_with("+json")
-}
-
 /// Checks a `metadata` or `annotations` map against the limits on entry count, key size and value size.
 pub fn labels(field: &'static str, labels: &BTreeMap<String, String>) -> Result<(), Fault> {
     if labels.len() > MAX_LABELS {

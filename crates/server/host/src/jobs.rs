@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use conclave_auth::Claims;
-use conclave_proto::items::{MAX_CONTENT_TYPE_BYTES, check};
+use conclave_proto::items::{MAX_CONTENT_TYPE_BYTES, check, is_json};
 use conclave_proto::v1;
 use conclave_room::read::{self, ItemStatus, StepView};
 use conclave_room::{Conclusion, Job, OutputRefusal};
@@ -12,7 +12,6 @@ use conclave_types::{JobId, RoomUid, ShardId};
 use prost::Message;
 
 use crate::faults::{Fault, unreadable};
-use crate::fields::is_json;
 use crate::shard::broken;
 use crate::shard::tables::SnapshotTables;
 

@@ -1,6 +1,7 @@
 //! Cuts streams into pieces that end with a whole character or JSON value.
 
 use bytes::Bytes;
+use conclave_proto::items::is_json;
 use conclave_proto::v1;
 use conclave_room::read::StreamView;
 use conclave_room_wire::output::stream_state;
@@ -9,7 +10,6 @@ use serde::de::IgnoredAny;
 
 use crate::events::feed::element::ELEMENT_BYTES;
 use crate::faults::Fault;
-use crate::fields::is_json;
 use crate::shard::broken;
 
 /// The longest beginning of a character in UTF-8.

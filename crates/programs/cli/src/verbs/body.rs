@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use conclave_proto::items::is_json;
 use serde_json::{Value, json};
 
 /// Maximum number of characters in a body excerpt.
@@ -44,11 +45,6 @@ pub fn excerpt(body: &[u8]) -> String {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,
     }
-}
-
-pub fn is_json(content_type: &str) -> bool {
-    let kind = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    kind == "application/json" || kind.ends_with("+json")
 }
 
 #[cfg(test)]

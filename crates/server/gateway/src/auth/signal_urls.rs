@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD_NO_PAD;
 use conclave_auth::signal_url::SignalGrant;
 use conclave_auth::tether::Tether;
 use conclave_auth::{QueueRights, Queues, Rights};
-use conclave_proto::items::{MAX_CONTENT_TYPE_BYTES, check};
+use conclave_proto::items::{MAX_CONTENT_TYPE_BYTES, check, is_json};
 use conclave_proto::methods::Call as _;
 use conclave_proto::resource::parse_job;
 use conclave_proto::status::ApiError;
@@ -83,7 +83,7 @@ fn check_fields(request: &SignSignalUrlRequest) -> Result<u64, ApiError> {
         check(value.data.len(), MAX_VALUE_BYTES, || "value.data".into())?;
         check(value.content_type.len(), MAX_CONTENT_TYPE_BYTES, || "value.content_type".into())?;
         let parses = |text| serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok();
-        if signal_page::is_json(value) && !str::from_utf8(&value.data).is_ok_and(parses) {
+        if is_json(&value.content_type) && !str::from_utf8(&value.data).is_ok_and(parses) {
             return Err(ApiError::field_invalid("value.data", "is not the JSON that its content_type says"));
         }
     }

@@ -1,6 +1,6 @@
 //! Handlers of `StreamService`.
 
-use conclave_proto::items::MAX_CONTENT_TYPE_BYTES;
+use conclave_proto::items::{MAX_CONTENT_TYPE_BYTES, is_json};
 use conclave_proto::v1;
 use conclave_room::operation::{AppendToStream, CloseStream, DeleteStream};
 use conclave_room::read::StreamView;
@@ -30,7 +30,7 @@ impl Handler for v1::AppendToStreamRequest {
         let operation = AppendToStream {
             room: ctx.room,
             path,
-            data: if fields::is_json(&content_type) { streams::json_lines(&self.data)? } else { self.data },
+            data: if is_json(&content_type) { streams::json_lines(&self.data)? } else { self.data },
             content_type,
             writer: fence(ctx, self.writer)?,
             restart: self.restart,

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use conclave_proto::items::encode_items;
+use conclave_proto::items::{encode_items, is_json};
 use conclave_proto::v1;
 use conclave_proto::v1::queue_settings::{Overflow as AskedOverflow, State as AskedState};
 use conclave_room::operation::{
@@ -20,7 +20,7 @@ use conclave_types::{DeliveryId, NameError, ParticipantName, QueueName, RoomUid,
 use prost_types::Duration as AskedDuration;
 
 use crate::faults::Fault;
-use crate::fields::{check_batch_size, is_json, milliseconds};
+use crate::fields::{check_batch_size, milliseconds};
 use crate::queues::consume::{ClientStreamIdentity, Consume, MAX_WINDOW};
 use crate::queues::receive::Receive;
 

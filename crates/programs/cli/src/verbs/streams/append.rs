@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::name;
 use crate::flags::{AppendArgs, Output};
-use crate::verbs::{access_output, body};
+use crate::verbs::access_output;
 
 pub async fn run(client: &Client, output: Output, arguments: AppendArgs) -> Result<()> {
     let AppendArgs { target, text, content_type, ttl, close } = arguments;
@@ -23,7 +23,7 @@ pub async fn run(client: &Client, output: Output, arguments: AppendArgs) -> Resu
     let mut end = append(text.clone().unwrap_or_default().into()).await?.end_offset;
     if text.is_none() {
         let stream = client.read_stream(v1::ReadStreamRequest { name: name.clone(), offset: end }).await?.stream;
-        let is_json = body::is_json(&stream.unwrap_or_default().content_type);
+        let is_json = conclave_proto::items::is_json(&stream.unwrap_or_default().content_type);
         let (mut unsent, mut is_last) = (Vec::new(), false);
         while !is_last {
             let more = read_input((MAX_APPEND_BYTES - unsent.len()).max(1)).await?;
