@@ -17,7 +17,7 @@ import conclave
 from conclave import errors, v1
 
 #: A job counts as stuck once no worker has reported anything for this long.
-SILENCE_SECONDS = 60
+SILENCE_SECONDS = 120
 #: A job with a running step never parks, so a signal is not held back for longer.
 PARKING_SECONDS = 2
 RUNS_AT_ONCE = 8

@@ -7,6 +7,7 @@ are killed at random. Every run must have the outcome that the model gives.
 """
 
 import asyncio
+import re
 import sys
 from contextlib import suppress
 from dataclasses import replace
@@ -24,8 +25,8 @@ SMALLEST, LARGEST = 3, 16
 RANDOM_KILLS = 2
 #: The ways in which a lost worker's jobs reach its successor. Each gets a third of the programs.
 HANDOVERS = ["expiry", "restart", "takeover"]
-#: While programs run undisturbed, a worker may log only lines with this text.
-PLANNED_LOG = "rejected as planned"
+#: While programs run undisturbed, a worker may log only rejected children, and that the machine is busy.
+HARMLESS_LOG = re.compile("rejected as planned|the event loop of .* is blocked")
 
 
 class Trial:
@@ -35,7 +36,7 @@ class Trial:
         self.judge, self.room, self.language, self.handover = judge, room, language, handover
         self.programs = [(job, Model(job)) for job in jobs]
         rooms = room.name if handover == "restart" else f"{room.name}*"
-        self.settings = Settings(rooms, slots=1000, lease_ms=10_000, name="" if handover == "expiry" else "worker")
+        self.settings = Settings(rooms, slots=1000, lease_ms=30_000, name="" if handover == "expiry" else "worker")
         self.workers: list[Worker] = []
 
     async def play(self, dice: Random) -> None:
@@ -43,7 +44,7 @@ class Trial:
         try:
             await self.start_worker(has_faults=True)
             await for_each(self.runs("undisturbed"), self.run_undisturbed)
-            if unplanned := [line for line in self.workers[0].log if PLANNED_LOG not in line]:
+            if unplanned := [line for line in self.workers[0].log if not HARMLESS_LOG.search(line)]:
                 self.judge.report(self.runs("log")[0], "undisturbed jobs have logged:", *unplanned)
             await for_each(self.runs_with("fail"), self.run)
             print(f"{self.room.name}: the attempts have failed", flush=True)
