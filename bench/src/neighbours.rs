@@ -1,11 +1,12 @@
-//! Measures the small puts of a quiet project, alone and beside a busy project with each kind of load.
+//! Measures a quiet project's small puts and a busy project's rate, each alone and beside the other.
 
 use std::time::Duration;
 
 use anyhow::Result;
+use bytes::Bytes;
 use conclave_tests::cluster::Cluster;
 use conclave_tests::neighbours::{LARGE_BYTES, Load, Tenant, percentile};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::bench::{HOSTS, Span};
 use crate::flags::parse_numbers;
@@ -35,20 +36,43 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Uses a new cluster, so that no load inherits the RocksDB compactions of another.
+/// Uses new clusters, so that no load inherits the RocksDB compactions of another.
 async fn measure(load: Load, clients: usize, config: &str) -> Result<[Row; 2]> {
+    let value = incompressible_bytes(1, if load == Load::Uploads { 4 * LARGE_BYTES } else { LARGE_BYTES });
+    let rate_alone = {
+        let cluster = Cluster::start(HOSTS, DEFAULT_SHARDS).await?;
+        let busy = Tenant::create(&cluster, "busy", ROOMS).await?;
+        let round = async {
+            sleep_until(Span::starting_after_warm_up()?.until).await;
+            Ok(())
+        };
+        rate_during(&cluster, &busy, (load, clients, value.clone()), round).await?.1
+    };
     let cluster = Cluster::start(HOSTS, DEFAULT_SHARDS).await?;
     let quiet = Tenant::create(&cluster, "quiet", ROOMS).await?;
     let busy = Tenant::create(&cluster, "busy", ROOMS).await?;
     let alone = probe_p99(&cluster, &quiet).await?;
-    let value = incompressible_bytes(1, if load == Load::Uploads { 4 * LARGE_BYTES } else { LARGE_BYTES });
-    let work = async { Ok((Instant::now(), probe_p99(&cluster, &quiet).await?)) };
-    let ((began, beside), requests) = busy.keep_busy(&cluster, (load, clients, value), work).await?;
-    let ratio = Row::new("quiet project: p99, beside to alone", config, beside.div_duration_f64(alone), "x");
+    let (beside, rate) = rate_during(&cluster, &busy, (load, clients, value), probe_p99(&cluster, &quiet)).await?;
     Ok([
-        ratio.detail(format!("{alone:.1?} alone, {beside:.1?} beside")).target(Target::AtMost(3.0)),
-        Row::new("busy project", config, requests.len() as f64 / began.elapsed().as_secs_f64(), "op/s"),
+        Row::new("quiet project: p99", config, beside.as_secs_f64() * 1e3, "ms")
+            .detail(format!("{alone:.1?} alone"))
+            .target(Target::AtMost(10.0)),
+        Row::new("busy project: rate, beside to alone", config, rate / rate_alone, "x")
+            .detail(format!("{rate_alone:.0}/s alone, {rate:.0}/s beside"))
+            .target(Target::AtLeast(0.5)),
     ])
+}
+
+/// Returns the result of `work`, and the requests a second that the busy project completes meanwhile.
+async fn rate_during<T>(
+    cluster: &Cluster,
+    busy: &Tenant,
+    load: (Load, usize, Bytes),
+    work: impl Future<Output = Result<T>>,
+) -> Result<(T, f64)> {
+    let timed = async { Ok((Instant::now(), work.await?)) };
+    let ((began, result), requests) = Box::pin(busy.keep_busy(cluster, load, timed)).await?;
+    Ok((result, requests.len() as f64 / began.elapsed().as_secs_f64()))
 }
 
 /// Probes from a thread of its own, so that the probes do not wait behind the busy clients in this process.
