@@ -477,6 +477,30 @@ async def test_handler_that_no_longer_reaches_its_wait_starts_its_stream_anew():
     assert (status.state, (await room.stream("a").read()).text) == ("complete", "new")
 
 
+@pytest.mark.parametrize("parks_again", [False, True])
+async def test_branch_that_appends_late_in_the_replay_leaves_its_text_once(parks_again):
+    async def answer(job, tx):
+        noted, woken = asyncio.Event(), asyncio.Event()
+
+        async def note():
+            await (woken.wait() if job.attempt > 1 else asyncio.sleep(0))
+            await out.append("note ")
+            noted.set()
+
+        async def pause():
+            await job.sleep("pause", 60)
+            woken.set()
+
+        async with job.room.stream("a").writer(job) as out:
+            await asyncio.gather(pause(), job.step("slow", noted.wait), note())
+            if parks_again:
+                await job.sleep("again", 60)
+            await out.append("the end")
+
+    room, status = await finish(answer, max_attempts=1)
+    assert (status.state, (await room.stream("a").read()).text) == ("complete", "note the end")
+
+
 async def test_handler_that_swallows_its_parking_can_do_nothing_more(caplog):
     calls = []
 

@@ -237,6 +237,7 @@ async def _end_output(run: Run, job: Job[Any], tx: Transaction) -> None:
     output = run.output
     if output.has_dropped and run.is_muted:
         raise errors.Retry("the handler no longer reaches its wait, so its streams start anew", 0, spare=True)
+    output.check_repeats()
     # Progress that the handler has not awaited comes before the job's end.
     async with run.reporting:
         for path in sorted(output.broken | output.cut):

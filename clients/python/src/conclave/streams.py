@@ -191,6 +191,7 @@ class Writer:
             if self.length and job.delivery.uncounted_attempts:
                 await run.turns.load()
                 output.kept.add(path)
+                output.unrepeated[path] = self.length
         output.broken.add(path)
         output.open_writers[path] = self
         for step in output.enclosing() if restart else []:

@@ -261,6 +261,7 @@ export class LeasedJob<T> implements Job<T> {
 
     /** `request` returns true if the cluster has parked the job. */
     async park(request: () => Promise<boolean>): Promise<void> {
+        this.output.checkRepeats();
         await this.output.flush();
         let resume: () => void = ignore;
         this.#parking = new Promise((resolve) => (resume = resolve));
@@ -313,6 +314,7 @@ export class LeasedJob<T> implements Job<T> {
     finish(tx: Transaction, result: unknown): void {
         if (this.#output?.hasMissedWait)
             throw new Retry({ delayMs: 0, spare: true, reason: "the handler has changed, so its streams start anew" });
+        this.#output?.checkRepeats();
         for (const path of this.#output?.incomplete ?? []) tx.stream(path).close({ error: WRITER_FAILED, job: this });
         if (!this.#lease.delivery.keepsResult || result === undefined) return;
         let value;

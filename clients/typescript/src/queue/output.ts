@@ -9,6 +9,7 @@ import { StreamWriter, fenceOf } from "../stream/writer.js";
 import { jobValue } from "../values.js";
 import type { LeasedJob } from "./job.js";
 import { Appends, type Opening } from "./packing.js";
+import { Retry } from "./errors.js";
 import { currentScope, runtime } from "./scope.js";
 
 export interface Step {
@@ -29,6 +30,8 @@ export class Output {
     #cut = new Set<string>();
     /** Streams that have the data from before the job parked. */
     #kept = new Set<string>();
+    /** By kept stream: the bytes that the replay has not appended again, and those after the wait that may be them. */
+    #gaps = new Map<string, { unrepeated: number; doubtful: number }>();
     #isMuted = true;
     #hasDropped = false;
     /** The enclosing steps of the stored appends that are being repeated. */
@@ -44,6 +47,14 @@ export class Output {
     /** True if data was dropped as a repetition, although the handler has not reached the wait that woke it. */
     get hasMissedWait(): boolean {
         return this.#isMuted && this.#hasDropped;
+    }
+
+    /** Ends the attempt if a branch that is slow to replay may have appended its text twice. */
+    checkRepeats(): void {
+        if ([...this.#gaps.values()].some(({ unrepeated, doubtful }) => unrepeated > 0 && doubtful >= unrepeated)) {
+            const reason = "a branch has appended after its wait, so the streams start anew";
+            throw new Retry({ delayMs: 0, spare: true, reason });
+        }
     }
 
     /** Returns the running steps that enclose the caller. A browser cannot tell, and gets none. */
@@ -113,9 +124,13 @@ export class Output {
         for (const [path, { opening, parts }] of data) {
             const push = (out: StreamWriter) =>
                 asOuter(() => {
-                    for (const part of parts)
-                        if (isKept(path)) this.#note(path, opening, outer, part);
-                        else void out.push(part);
+                    for (const part of parts) {
+                        if (!isKept(path)) void out.push(part);
+                        else {
+                            this.#note(path, opening, outer, part);
+                            this.#noteRepeated(path, part);
+                        }
+                    }
                 });
             const [open, wasWritten] = [this.#writers.get(path), this.#written.has(path)];
             if (open) push(open);
@@ -129,6 +144,7 @@ export class Output {
             const warn = (text: string) => console.warn(`the stream ${path} of the job ${this.job.id} ${text}`);
             if (found.has("unclear") && !isKept(path))
                 warn(`lacks any data that callbacks of the step "${step}" have appended: append inside the step`);
+            if (found.has("too large")) this.#gaps.delete(path);
             // A later delivery that keeps the stream learns from this record that it is cut.
             const record = `${step}#cut`;
             if (!found.has("too large") || (isKept(path) && !journal.get(record))) continue;
@@ -156,6 +172,8 @@ export class Output {
         const hasData = opened.endOffset > opened.startOffset;
         if (!hasData) this.#kept.delete(path);
         else if (!this.#opened.has(path) && (restart || (await this.#hasParked()))) this.#kept.add(path);
+        if (restart && !this.#opened.has(path))
+            this.#gaps.set(path, { unrepeated: Number(opened.endOffset - opened.startOffset), doubtful: 0 });
         this.#opened.add(path);
 
         const send = (data: Uint8Array, ifEndOffset: bigint) =>
@@ -185,11 +203,19 @@ export class Output {
         if (steps.length > 0 || this.#repeating || data.length === 0) return true;
         if (this.#isMuted && this.#kept.has(path)) {
             this.#hasDropped ||= opening.restart;
+            this.#noteRepeated(path, data);
             return false;
         }
+        const gap = this.#gaps.get(path);
+        if (gap && this.running.size === 0 && data.length <= gap.unrepeated) gap.doubtful += data.length;
         for (const step of opening.restart ? this.running : [])
             if (step.reachable.has(path)) step.appends.mark(path, "unclear");
         return true;
+    }
+
+    #noteRepeated(path: string, data: Uint8Array): void {
+        const gap = this.#gaps.get(path);
+        if (gap) gap.unrepeated -= data.length;
     }
 
     #note(path: string, opening: Opening, steps: Step[], data?: Uint8Array): void {

@@ -166,6 +166,33 @@ export default {
         equal((await room.stream("a").read()).text, "abc");
     },
 
+    async "a branch that appends late in the replay leaves its text once"({ room }) {
+        for (const parksAgain of [false, true]) {
+            const queue = room.queue(`late-${parksAgain}`);
+            const handler = (job) => {
+                const [noted, woken] = [gate(), gate()];
+                const produce = async (out) => {
+                    const note = Promise.resolve(job.attempt > 1 && woken).then(() => out.append("note "));
+                    const pause = job.waitFor("go").then(woken.open);
+                    await Promise.all([pause, job.step("slow", () => noted), note.then(() => noted.open(1))]);
+                    if (parksAgain) await job.waitFor("again");
+                    await out.append("the end");
+                };
+                return room.stream(job.id).write(produce, { job });
+            };
+            void queue.work(handler, { onError() {} });
+            const handle = await queue.submit(1);
+            await inState(handle, "parked");
+            await handle.signal("go");
+            if (parksAgain) {
+                for await (const { waits } of handle.watch()) if (waits[0]?.name === "again") break;
+                await handle.signal("again");
+            }
+            await handle.result();
+            equal((await room.stream(handle.id).read()).text, "note the end");
+        }
+    },
+
     async "a stream outlasts waits without repetitions, and restarts only after a failure"({ room }) {
         const seen = [];
         const handle = await start(room, async (job) => {

@@ -4,10 +4,11 @@ A retry starts a stream anew, but skips its finished steps. So a step keeps its 
 A wake keeps the stream instead, so the replay drops what the handler appends before it passes its wait.
 """
 
+from collections import Counter
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 
-from conclave import v1
+from conclave import errors, v1
 lazy from conclave.streams import Writer
 
 #: The type of a step's value that has appends: a `CommitRequest` with them, then a `close_stream` for each mark, and
@@ -36,6 +37,10 @@ class Output:
     kept: set[str] = field(default_factory=set)
     #: True if data was dropped from a stream that a retry would start anew.
     has_dropped: bool = False
+    #: By kept stream: the number of its bytes that the replay has not appended again.
+    unrepeated: Counter[str] = field(default_factory=Counter)
+    #: By kept stream: the number of bytes after the wait that may be those, from a branch that is slow to replay.
+    doubtful: Counter[str] = field(default_factory=Counter)
 
     def enclosing(self) -> list[Step]:
         return [step for step in enclosing_steps.get() if step in self.running]
@@ -51,7 +56,17 @@ class Output:
             if path in step.reachable:
                 step.mark(path, UNCLEAR)
 
-    async def flush(self) -> None:
+    def note_after_wait(self, path: str, data: bytes) -> None:
+        if not self.running and len(data) <= self.unrepeated[path]:
+            self.doubtful[path] += len(data)
+
+    def check_repeats(self) -> None:
+        """Ends the attempt if a stream may have some text twice. The next one starts it anew."""
+        if any(0 < self.unrepeated[path] <= count for path, count in self.doubtful.items()):
+            raise errors.Retry("a branch has appended after its wait, so the streams start anew", 0, spare=True)
+
+    async def prepare_parking(self) -> None:
+        self.check_repeats()
         for writer in list(self.open_writers.values()):
             await writer._sent()
 

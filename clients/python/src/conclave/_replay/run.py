@@ -38,7 +38,7 @@ class Run:
     def __init__(self, job: Job[Any], attempt: Attempt) -> None:
         self.output = Output()
         self.journal = Journal(job._room().raw, job._name(), job.attempt)
-        self.turns = Turns(self.journal, attempt, self.output.flush, is_first=attempt.is_first)
+        self.turns = Turns(self.journal, attempt, self.output.prepare_parking, is_first=attempt.is_first)
         self.newest_progress: v1.JobValue | None = None
         self.reporting = asyncio.Lock()
         self._job = job
@@ -115,7 +115,11 @@ class Run:
             self.turns.note_activity()
             if data and opening.restart:
                 output.note_outside_steps(path)
+                if not is_old:
+                    output.note_after_wait(path, data)
         is_dropped = is_old and path in output.kept
+        if is_dropped:
+            output.unrepeated[path] -= len(data)
         output.has_dropped |= is_dropped and bool(data) and opening.restart
         return not is_dropped
 
@@ -286,6 +290,8 @@ class Run:
     def _report(self, stored: v1.JobStep, path: str, mark: str) -> None:
         for outer in self.output.enclosing():
             outer.mark(path, mark)
+        if mark == TOO_LARGE:
+            self.output.unrepeated[path] = 0
         # This step tells the runs after a wake that the stream which they keep is incomplete.
         note = f"{stored.name.encode()[: MAX_NAME_BYTES - 4].decode(errors='ignore')}#cut"
         is_noted = note in self.journal.steps or note in self._written
