@@ -58,6 +58,18 @@ async def test_one_slot_serves_a_parent_and_its_children_with_only_the_scopes_of
     assert "job " not in caplog.text and "has failed" not in caplog.text
 
 
+async def test_parked_parents_leave_a_limited_pool_to_their_children(client, room):
+    async def handle(job, tx):
+        return job.data or sum(await job.join([await job.spawn(str(number), room.name, number) for number in (1, 2)]))
+
+    pool = client.queue(room.name, rooms=room.name)
+    await pool.configure(concurrency=1)
+    parents = [await room.queue(room.name).submit(None) for _ in range(3)]
+    async with working(pool, handle, concurrency=8):
+        assert [await parent.result() for parent in parents] == [3, 3, 3]
+    await pool.reset()
+
+
 async def test_early_signal_is_kept_and_a_late_one_or_too_many_are_refused(room):
     job = await room.queue("q").submit(None)
     await asyncio.gather(*(job.signal(f"signal-{number}", number) for number in range(100)))
