@@ -70,6 +70,12 @@ def without(records, *fields):
     return [{name: value for name, value in record.items() if name not in fields} for record in records]
 
 
+def with_origin(room, items):
+    """Names each item's first room, from which its job's key derives."""
+    uid = call(room)["room"]["uid"]
+    return [item | {"originRoomUid": item["originRoomUid"] or uid} for item in items]
+
+
 def content(room):
     versions = call(f"{room}/documents/plan:versions")["versions"]
     saved = [version for version in versions if not version["automatic"]]
@@ -80,8 +86,8 @@ def content(room):
         "entries": call(f"{room}/state")["entries"],
         "messages": call(f"{room}/messages")["messages"],
         "queues": without(call(f"{room}/queues")["queues"], "name", "totals"),
-        "items": [call(f"{room}/queues/jobs/items/{number}")["item"] for number in range(2, 7)],
-        "dead letters": call(f"{room}/queues/jobs.dead/items")["items"],
+        "items": with_origin(room, [call(f"{room}/queues/jobs/items/{number}")["item"] for number in range(2, 7)]),
+        "dead letters": with_origin(room, call(f"{room}/queues/jobs.dead/items")["items"]),
         "notes": call(f"{room}/documents/notes")["json"],
         "versions": without(saved, "version", "sizeBytes"),
         "texts": [hash(text) for text in [*texts, call(f"{room}/documents/plan")["json"]]],
