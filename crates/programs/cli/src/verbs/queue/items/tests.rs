@@ -43,6 +43,7 @@ fn delivery() -> v1::Delivery {
         group: "g".into(),
         message_id: "m".into(),
         dead_letter: None,
+        ..Default::default()
     }
 }
 
