@@ -287,16 +287,21 @@ async fn token_is_refused_without_expiry_unless_signed_by_a_meshagent_key_or_if_
 
 #[tokio::test]
 async fn only_project_methods_are_handled_here_and_only_they_and_usage_accept_an_operator_token() {
-    let scene = Scene::new();
-    let caller = scene.verify(&scene.operator()).await.unwrap();
-    let ctx = Context { table: &scene.table, cluster_token: &scene.cluster_token, caller: &caller, now: scene.now };
+    let mut scene = Scene::new();
+    let (_, key) = scene.key(v1::CreateApiKeyRequest::default()).await;
+    let operator = scene.verify(&scene.operator()).await.unwrap();
+    let manager = scene.verify(&key).await.unwrap();
     for method in METHODS {
         let serves_operators = [".UsageService/", ".ModelService/", ".ClusterService/"]
             .iter()
             .any(|service| method.path.contains(service));
-        let is_handled = plan(&ctx, method, &[]).err().is_none_or(|error| error.reason != ErrorReason::Unimplemented);
+        // Scopes are checked first, and each admits one of the two.
+        let is_handled = [&operator, &manager].into_iter().all(|caller| {
+            let ctx = Context { table: &scene.table, cluster_token: &scene.cluster_token, caller, now: scene.now };
+            plan(&ctx, method, &[]).err().is_none_or(|error| error.reason != ErrorReason::Unimplemented)
+        });
         assert_eq!(
-            [is_handled, caller.check_may_call(method).is_ok()],
+            [is_handled, operator.check_may_call(method).is_ok()],
             [method.kind == Kind::Project, method.kind == Kind::Project || serves_operators],
             "{}",
             method.name
