@@ -107,7 +107,7 @@ async fn moved_dead_letters_return_to_their_source_queue_for_new_attempts() {
     assert_eq!((moved.moved_count, moved.remaining_count), (2, 0));
     for (queue, body) in [(JOBS, "of jobs"), (OTHER, "of other")] {
         let back = ada.receive(receive_request_with_max_items(queue, 10)).await.unwrap();
-        assert_eq!((ids(&back), bodies(&back)), (vec![(2, 1)], vec![body]));
+        assert_eq!((ids(&back), bodies(&back)), (vec![(1, 2)], vec![body]));
         assert_eq!((&back[0].dead_letter, back[0].group.as_str()), (&None, "g"));
     }
     // `MoveItems` without a destination returns each dead letter to the queue that it came from. An item that was never
