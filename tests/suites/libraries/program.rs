@@ -11,7 +11,7 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
 const LINE_WITHIN: Duration = Duration::from_secs(60);
-const END_WITHIN: Duration = Duration::from_secs(300);
+const END_WITHIN: Duration = Duration::from_mins(9);
 
 /// A running program, whose errors go to the test's output. Dropping it kills the program.
 pub struct Program {
