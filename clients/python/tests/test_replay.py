@@ -8,7 +8,7 @@ import pydantic
 import pytest
 
 import conclave
-from conclave import errors
+from conclave import _writes, errors
 from conclave._replay import failures, turns
 from conclave.testing import BlockingFakeRoom, FakeRoom
 from conclave.testing._calls import Calls
@@ -589,6 +589,132 @@ async def test_wait_times_out_and_a_cancelled_one_can_be_awaited_again():
     await room.advance(10 + 150)
     await handle.signal("approval")
     assert await handle.result() == 2
+
+
+def reply(job, number, timeout=None):
+    return job.wait_for(f"reply-{number}", timeout, signal="reply")
+
+
+def give(job, value):
+    return job.step(f"give-{value}", lambda: job.room.job(job.id).signal("reply", value))
+
+
+async def test_signal_after_a_lost_race_reaches_the_next_wait_in_each_round_and_each_replay():
+    async def talk(job, tx):
+        replies = []
+        for number in range(3):
+            replies.append(await first_of(wait=reply(job, f"lost-{number}"), none=job.sleep(f"limit-{number}", 60)))
+            await give(job, number)
+            replies.append(await reply(job, number))
+        return replies
+
+    _, status = await finish(talk, loses_commit=True)
+    assert status.result == ["none", 0, "none", 1, "none", 2]
+
+
+@pytest.mark.parametrize("depth", [0, 5])
+async def test_signal_between_the_end_of_a_sleep_and_the_wake_reaches_the_next_wait(depth):
+    async def nested(job, depth):
+        if depth == 0:
+            return await reply(job, 0)
+        inner = asyncio.create_task(nested(job, depth - 1))
+        try:
+            await asyncio.wait([inner])
+        finally:
+            inner.cancel()
+
+    async def talk(job, tx):
+        return [await first_of(wait=nested(job, depth), none=job.sleep("limit", 60)), await reply(job, 1)]
+
+    room, handle = await start(talk)
+    await room.settle()
+    room.jump(60)
+    for value in ("late", "later"):
+        room._jobs.signal(room._jobs.find(handle.id), signal_request(value))
+    await room.settle()
+    assert (await handle.status()).result == ["none", "late"]
+
+
+def signal_request(value):
+    return conclave.v1.SignalJobRequest(signal="reply", value=_writes.job_value(value))
+
+
+async def several_losers(job, tx):
+    """Returns three signals, of which the first two have reached cancelled waits."""
+    older = asyncio.create_task(reply(job, "c")) if job.data == "older" else None
+    await first_of(a=reply(job, "a"), b=reply(job, "b"), quick=job.step("quick", int))
+    for value in (1, 2):
+        await give(job, value)
+    replies = [await (older or reply(job, "c")), await reply(job, "d")]
+    await give(job, 3)
+    replies.append(await reply(job, "a"))
+    return replies if job.tries > 1 else fail(conclave.Retry("once", 0))
+
+
+@pytest.mark.parametrize("next_wait", ["older", "newer"])
+async def test_signals_of_several_losers_keep_their_order_and_a_withdrawn_wait_begins_anew(next_wait):
+    room = FakeRoom()
+    room.handle("q", several_losers)
+    handle = await room.queue("q").submit(next_wait)
+    await room.settle()
+    assert (await handle.status()).result == [1, 2, 3]
+
+
+@pytest.mark.parametrize("answers", [False, True])
+async def test_wait_that_is_awaited_again_after_a_reminder_keeps_its_signal_and_its_timeout(answers):
+    async def remind(job, tx):
+        await first_of(wait=reply(job, 0, 180), none=job.sleep("pause", 60))
+        await (give(job, "yes") if answers else job.step("remind", int))
+        answer = await reply(job, 0, 180)
+        with pytest.raises(conclave.WaitTimedOut):
+            await reply(job, 1, 0)
+        return answer
+
+    room, handle = await start(remind)
+    await room.advance(179)
+    assert (await handle.status()).state == ("complete" if answers else "parked")
+    await room.advance(1)
+    status = await handle.status()
+    assert status.result == "yes" if answers else "has not come in time" in status.error
+
+
+async def test_wait_beside_a_longer_chain_keeps_its_signal():
+    async def both(job, tx):
+        async def chain():
+            await give(job, 1)
+            await give(job, 2)
+            return await reply(job, 1)
+
+        return await asyncio.gather(reply(job, 0), chain())
+
+    _, status = await finish(both, loses_commit=True)
+    assert status.result == [1, 2]
+
+
+async def test_replay_withdraws_no_wait_whose_signal_the_handler_has_got():
+    async def talk(job, tx):
+        other = asyncio.create_task(reply(job, "other"))
+        await first_of(wait=reply(job, 0), quick=job.step("quick", int))
+        if job.tries > 1:
+            await job.progress("slow replay")
+        first = await reply(job, 0)
+        return [first, await other] if job.tries > 1 else fail(conclave.Retry("once", 0))
+
+    room, handle = await start(talk)
+    for value in (1, 2):
+        await room.settle()
+        await handle.signal("reply", value)
+    assert await handle.result() == [1, 2]
+
+
+async def test_cancelled_sleep_does_not_park_the_work_that_follows_its_race():
+    async def race(job, tx):
+        await first_of(limit=job.sleep("limit", 60), quick=job.step("quick", int))
+        await dawdle()
+        return job.attempt
+
+    _, status = await finish(race)
+    assert status.result == 1
 
 
 async def test_spared_retries_use_no_attempt_and_do_not_grow_the_backoff():

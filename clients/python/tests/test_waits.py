@@ -8,6 +8,7 @@ import urllib.request
 
 import pytest
 from test_jobs import text_of, working
+from test_replay import several_losers
 
 import conclave
 from conclave import _deadlocks, _names, errors, v1
@@ -56,6 +57,13 @@ async def test_one_slot_serves_a_parent_and_its_children_with_only_the_scopes_of
         ("cool-off", "sleep", None),
     ]
     assert "job " not in caplog.text and "has failed" not in caplog.text
+
+
+@pytest.mark.parametrize("next_wait", ["older", "newer"])
+async def test_cancelled_waits_pass_their_signals_on_in_order(room, next_wait):
+    job = await room.queue("q").submit(next_wait)
+    async with working(room.queue("q"), several_losers):
+        assert await job.result() == [1, 2, 3]
 
 
 async def test_parked_parents_leave_a_limited_pool_to_their_children(client, room):

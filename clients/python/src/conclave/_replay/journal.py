@@ -33,7 +33,15 @@ class Journal:
         return name in self.steps and self.steps[name].state == _Step.STATE_OPEN
 
     def has_ended(self, name: str) -> bool:
-        return name in self.steps and self.steps[name].state != _Step.STATE_OPEN
+        """True if the step has a result for the handler."""
+        return name in self.steps and not self.is_open(name) and not self.is_withdrawn(name)
+
+    def is_complete(self, name: str) -> bool:
+        return name in self.steps and self.steps[name].state == _Step.STATE_COMPLETE
+
+    def is_withdrawn(self, name: str) -> bool:
+        step = self.steps.get(name)
+        return step is not None and (step.kind, step.state) == (_Step.KIND_SIGNAL, _Step.STATE_CANCELLED)
 
     def may_have_ended(self, wait: str) -> bool:
         return max(self._known, self._open_until.get(wait, 0)) < self.highest
@@ -69,8 +77,15 @@ class Journal:
         self._add(step)
 
     async def forget(self, name: str) -> None:
-        await self._raw.update_job(v1.UpdateJobRequest(name=self._job, attempt=self._attempt, step=name, forget=True))
+        await self._forget(name)
         del self.steps[name]
+
+    async def withdraw(self, wait: str) -> None:
+        """Ends a wait for a signal, and gives back the signal that it has taken. A timed-out wait stays as it is."""
+        if number := await self._forget(wait):
+            self._add(_Step(name=wait, kind=_Step.KIND_SIGNAL, state=_Step.STATE_CANCELLED, number=number))
+        else:
+            await self.read([wait])
 
     async def begin_wait(self, name: str, signal: str, seconds: float | None) -> None:
         request = v1.BeginJobWaitRequest(
@@ -93,6 +108,10 @@ class Journal:
 
     def watch(self) -> AsyncGenerator[v1.WatchJobResponse]:
         return self._raw.watch_job(v1.WatchJobRequest(name=self._job))
+
+    async def _forget(self, name: str) -> int:
+        request = v1.UpdateJobRequest(name=self._job, attempt=self._attempt, step=name, forget=True)
+        return (await self._raw.update_job(request)).step_number
 
     def _add(self, step: v1.JobStep) -> None:
         self.steps[step.name] = step

@@ -16,7 +16,7 @@ from conclave._error import hopeless
 from conclave._replay import failures
 from conclave._replay.journal import Journal
 from conclave._replay.output import BROKEN, TOO_LARGE, Output, Step, enclosing_steps, unpack
-from conclave._replay.turns import Turns
+from conclave._replay.turns import DRAIN_ITERATIONS, Turns
 from conclave._values import decode
 lazy from conclave._attempt import Attempt
 lazy from conclave.jobs import Job
@@ -80,13 +80,15 @@ class Run:
 
     async def wait(self, name: str, signal: str, seconds: float | None) -> v1.JobStep:
         self._refuse_inside_step(name)
+        await self._let_cancellation_free(name)
         async with self._claim(name, _Stored.KIND_SIGNAL if signal else _Stored.KIND_SLEEP):
-            if name not in self.journal.steps:
-                if seconds is not None and not math.isfinite(seconds):
-                    raise _invalid(f"the wait {name!r} needs a finite number of seconds", field="timeout")
-                with _hopeless_if_refused():
-                    await self.turns.call(lambda: self.journal.begin_wait(name, signal, seconds))
-            return await self.turns.result(name)
+            if seconds is not None and not math.isfinite(seconds):
+                raise _invalid(f"the wait {name!r} needs a finite number of seconds", field="timeout")
+            with self.turns.signals.awaiting(name, signal, seconds):
+                if name not in self.journal.steps:
+                    with _hopeless_if_refused():
+                        await self.turns.call(lambda: self.turns.begin_wait(name))
+                return await self.turns.result(name)
 
     async def spawn(self, name: str, queue: str, item: Callable[[], v1.NewItem]) -> str:
         self._refuse_inside_step(name)
@@ -175,6 +177,14 @@ class Run:
             self._names.discard(name)
             raise
 
+    async def _let_cancellation_free(self, name: str) -> None:
+        """A task that the handler has just cancelled keeps its name until it runs again."""
+        for _ in range(DRAIN_ITERATIONS):
+            if name not in self._names:
+                return
+            self.turns.note_activity()
+            await asyncio.sleep(0)
+
     def _refuse_inside_step(self, name: str) -> None:
         if self.output.enclosing():
             raise errors.Reject(f"a replay would skip {name!r} with its step: wait, spawn and join outside all steps")
@@ -195,11 +205,7 @@ class Run:
         if (seconds := failures.cancelled_after(value)) is None:
             raise self._thrown.setdefault(name, failures.rebuild(name, value))
         # The step stays unfinished as long as it did before, so that the same timeout cancels it again.
-        end_work = self.turns.begin_work()
-        try:
-            await asyncio.sleep(seconds + CANCEL_MARGIN_SECONDS)
-        finally:
-            end_work()
+        await self.turns.hang(seconds + CANCEL_MARGIN_SECONDS)
         raise self._thrown.setdefault(name, TimeoutError(f"the handler has cancelled the step {name!r} before"))
 
     async def _run_step(self, name: str, function: Callable[[], object], type: Any) -> Any:

@@ -13,6 +13,7 @@ from typing import Protocol
 
 from conclave import errors, v1
 from conclave._replay.journal import Journal
+from conclave._replay.signals import Signals
 
 #: Time for the handler to reach its next recorded step. After that it counts as changed.
 PATIENCE_SECONDS = 0.25
@@ -39,6 +40,7 @@ class Turns:
         self.delivered = 0
         #: True from the call that gives the delivery back, unless it fails to park.
         self.is_leaving = False
+        self.signals = Signals(journal)
         self._journal = journal
         self._owner = owner
         self._flush = flush
@@ -56,7 +58,7 @@ class Turns:
         self._undelivered: set[str] = set()
         #: A step that was stored after the last delivery. If nothing else is awaited, its result needs no drain.
         self._just_written = ""
-        self._awaited_calls = self._background_work = self._iterations = 0
+        self._awaited_calls = self._background_work = self._hanging_steps = self._iterations = 0
         self._changed = asyncio.Event()
         self._may_go_on = asyncio.Event()
         self._patience: asyncio.TimerHandle | None = None
@@ -100,6 +102,15 @@ class Turns:
         self._wake()
         self._calls.append((write, None))
 
+    async def begin_wait(self, name: str) -> None:
+        """Begins a wait that `signals` knows. It runs as a call."""
+        if self._asks:
+            # A wait that was just cancelled has yet to notice that.
+            await self._drain()
+        if not self._expected and not self._is_closed:
+            await self.signals.withdraw_rivals(name)
+        await self.signals.begin(name)
+
     async def result(self, name: str) -> v1.JobStep:
         self._wake()
         ask = asyncio.Future[v1.JobStep]()
@@ -139,6 +150,15 @@ class Turns:
 
         self._background_work += 1
         return end
+
+    async def hang(self, seconds: float) -> None:
+        """Repeats the time for which a cancelled step has run. The replay is not over meanwhile."""
+        self._hanging_steps += 1
+        try:
+            await asyncio.sleep(seconds)
+        finally:
+            self._hanging_steps -= 1
+            self._changed.set()
 
     async def finish(self) -> None:
         """Completes the calls of a handler that has ended. One of them may have parked the job."""
@@ -213,6 +233,9 @@ class Turns:
             return await self._call_next()
         if ended or self._starts:
             return not ended and self._release_starts()
+        may_be_replaying = self._awaited_calls or self._hanging_steps
+        if not may_be_replaying and (wait := next(filter(self.signals.needs_repair, asks.values()), None)):
+            return await self._repair(wait)
         return bool(waits) and await self._park(waits)
 
     async def _drain(self) -> None:
@@ -274,8 +297,14 @@ class Turns:
             self._patience.cancel()
             self._patience = None
 
+    async def _repair(self, wait: str) -> bool:
+        if self._waits_for_step_before(math.inf):
+            return False
+        await self.signals.repair(wait)
+        return True
+
     async def _park(self, waits: list[str]) -> bool:
-        if self._awaited_calls or self._background_work:
+        if self._awaited_calls or self._background_work or self._hanging_steps:
             self._watching = self._watching or asyncio.create_task(self._watch())
             return False
         await self._flush()

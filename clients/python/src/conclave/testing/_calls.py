@@ -68,6 +68,8 @@ class Calls:
     def _update_job(self, request: v1.UpdateJobRequest) -> v1.UpdateJobResponse | None:
         _status.check_size("result", len(request.result.data), MAX_STEP_BYTES)
         record = self._jobs.held(request.name, request.attempt)
+        if request.forget and record.steps[request.step].kind == _Step.KIND_SIGNAL:
+            return v1.UpdateJobResponse(step_number=self._jobs.withdraw(record, record.steps[request.step]))
         if request.forget:
             del record.steps[request.step]
         elif request.step:

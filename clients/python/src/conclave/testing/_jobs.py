@@ -127,6 +127,9 @@ class Jobs:
     def begin_wait(self, record: Record, request: v1.BeginJobWaitRequest) -> v1.JobStep:
         if not 0 <= (seconds := request.timeout.ToTimedelta().total_seconds()):
             raise errors.FieldInvalid("timeout must not be negative", field="timeout")
+        if (known := record.steps.get(request.step)) and known.state != _Step.STATE_CANCELLED:
+            return known
+        record.steps.pop(request.step, None)
         kind = _Step.KIND_SIGNAL if request.signal else _Step.KIND_SLEEP
         wait = self.add_step(record, _Step(name=request.step, kind=kind, state=_Step.STATE_OPEN, signal=request.signal))
         if early := next((signal for signal in record.signals if signal.signal == request.signal), None):
@@ -137,6 +140,17 @@ class Jobs:
             wait.expire_time.FromMilliseconds(round((self.now + seconds) * 1000))
             self.move_clock(self.now)
         return wait
+
+    def withdraw(self, record: Record, wait: v1.JobStep) -> int:
+        if wait.state not in (_Step.STATE_OPEN, _Step.STATE_COMPLETE):
+            return 0
+        taken = v1.SignalJobRequest(signal=wait.signal, value=wait.value)
+        has_signal = wait.state == _Step.STATE_COMPLETE
+        wait.ClearField("value")
+        self.end_step(record, wait, _Step.STATE_CANCELLED)
+        if has_signal and not self._give(record, taken):
+            record.signals.insert(0, taken)
+        return wait.number
 
     def spawn(self, parent: Record, request: v1.SpawnJobRequest) -> Record:
         if parent.depth == MAX_DEPTH:
@@ -151,10 +165,14 @@ class Jobs:
     def signal(self, record: Record, request: v1.SignalJobRequest) -> None:
         if record.job.state in ENDED:
             raise errors.JobEnded(f"the job {record.job.id} has ended")
+        if not self._give(record, request):
+            record.signals.append(request)
+
+    def _give(self, record: Record, request: v1.SignalJobRequest) -> bool:
+        """Ends the newest open wait for a signal. Returns false if there is none."""
         if waits := [wait for wait in record.open_waits() if wait.signal == request.signal]:
             self.end_step(record, waits[-1], _Step.STATE_COMPLETE, request.value)
-        else:
-            record.signals.append(request)
+        return bool(waits)
 
     def park(self, record: Record, waits: list[str]) -> bool:
         if any(record.steps[name].state != _Step.STATE_OPEN for name in waits):
