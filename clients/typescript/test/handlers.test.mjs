@@ -83,6 +83,102 @@ test("the loser of a race does not park the work that follows it", async () => {
     assert.equal((await handle.status()).result, "done");
 });
 
+const reply = (job, n, timeoutMs) => job.waitFor(`reply-${n}`, { signal: "reply", timeoutMs });
+const tagged = (promise) => promise.then((value) => ({ value }));
+const races = {
+    race: (wait, sleep) => Promise.race([wait, sleep]),
+    any: (wait, sleep) => Promise.any([wait, sleep]),
+    "derived promises": (wait, sleep) => Promise.race([tagged(wait).catch(String), tagged(sleep)].map(finished)),
+    "a chain": (wait, sleep, job) => Promise.race([job.step("ask", Date.now).then(() => wait), sleep]),
+    "a new promise": (wait, sleep) => new Promise((resolve) => [wait, sleep].forEach((one) => one.then(resolve))),
+};
+const finished = (promise) => promise.finally(() => {});
+
+for (const [name, race] of Object.entries(races))
+    test(`a signal between a sleep's end and the wake reaches the next wait: ${name}`, async () => {
+        const fixture = new TestRoom();
+        const handle = await start(fixture.room, async (job) => {
+            await race(reply(job, 0), job.sleep("pause", DAY), job);
+            return reply(job, 1);
+        });
+        await fixture.settle();
+        fixture.jump(DAY);
+        await handle.signal("reply", "late");
+        await fixture.settle();
+        assert.equal((await handle.status()).result, "late");
+    });
+
+const listeners = {
+    await: async (wait) => await wait,
+    return: async (wait) => wait,
+    all: (wait) => Promise.all([wait]).then(([value]) => value),
+    "shared function": (wait, sleep) => Promise.all([sleep.then(String), wait.then(String)]).then(([, value]) => value),
+    "shared resolving function": (wait, sleep, { resolve } = Promise.withResolvers()) =>
+        Promise.all([sleep.then(resolve), wait.then(resolve)]).then(() => wait),
+};
+
+for (const [name, listen] of Object.entries(listeners))
+    test(`a wait that loses a race keeps its signal for another listener: ${name}`, async () => {
+        const fixture = new TestRoom();
+        const handle = await start(fixture.room, async (job) => {
+            const [wait, sleep] = [reply(job, 0), job.sleep("pause", DAY)];
+            const other = listen(wait, sleep);
+            await Promise.race([wait, sleep]);
+            return other;
+        });
+        await fixture.advance(DAY);
+        await handle.signal("reply", "yes");
+        assert.equal(await handle.result(), "yes");
+    });
+
+test("a wait that is awaited again after a reminder keeps its signal and its timeout", async () => {
+    const fixture = new TestRoom();
+    const answered = await start(fixture.room, async (job) => {
+        const wait = reply(job, 0, 3 * DAY);
+        await Promise.race([wait, job.sleep("pause", DAY)]);
+        await job.step("remind", () => job.data === 1 && job.room.job(job.id).signal("reply", "yes"));
+        await delay(1);
+        return await wait;
+    });
+    const ignored = await fixture.room.queue("jobs").submit(2);
+    await fixture.advance(3 * DAY - 1);
+    assert.deepEqual([(await answered.status()).result, (await ignored.status()).state], ["yes", "parked"]);
+    await fixture.advance(1);
+    assert.match((await ignored.status()).error, /has not come in time/);
+});
+
+test("a sleep or child that has lost a race neither parks nor wakes the job", async () => {
+    const [fixture, outside] = [new TestRoom(), gate()];
+    const handle = await start(fixture.room, async (job) => {
+        const child = await job.spawn("child", "unserved", 1);
+        await Promise.race([job.sleep("limit", DAY), child.result(), job.join([child]), job.step("quick", Date.now)]);
+        if (job.attempt === 1) setTimeout(outside.open, 5);
+        await outside;
+        await job.step(`reached in ${job.attempt}`, Date.now);
+        await job.waitFor("go");
+    });
+    const { waits } = await inState(handle, "parked");
+    assert.deepEqual([waits.length, waits[0].name], [1, "go"]);
+    assert.ok((await handle.steps()).some(({ name }) => name === "reached in 1"));
+});
+
+test("a replay withdraws no wait whose signal the handler has got", async () => {
+    const fixture = new TestRoom();
+    const handle = await start(fixture.room, async (job) => {
+        const [other, wait] = [reply(job, "other"), reply(job, 0)];
+        await Promise.race([wait, job.step("quick", Date.now)]);
+        if (job.tries > 1) await delay(20);
+        const first = await wait;
+        failOnce(job);
+        return [first, await other];
+    });
+    for (const value of [1, 2]) {
+        await fixture.settle();
+        await handle.signal("reply", value);
+    }
+    assert.deepEqual(await handle.result(), [1, 2]);
+});
+
 test("a race keeps a winner that the handler reaches late", async () => {
     const [{ room }, slow, winners] = [new TestRoom(), gate(), []];
     const handle = await start(room, async (job) => {

@@ -16,7 +16,7 @@ import { Output } from "./output.js";
 import { Replay } from "./replay.js";
 import { inScope } from "./scope.js";
 import { type StepOptions, Steps, never } from "./steps.js";
-import { type Child, type SpawnOptions, type WaitOptions, Waits, handled } from "./waits.js";
+import { type Child, type SpawnOptions, type WaitOptions, Waits, trackWait } from "./waits.js";
 
 export interface Job<T> {
     readonly data: T;
@@ -205,15 +205,15 @@ export class LeasedJob<T> implements Job<T> {
     }
 
     step<R>(name: string, work: () => R | Promise<R>, options: StepOptions = {}): Promise<R> {
-        return this.steps.run(name, work, options) as Promise<R>;
+        return this.replay.track(() => this.steps.run(name, work, options)) as Promise<R>;
     }
 
     sleep(name: string, ms: number): Promise<void> {
-        return new Waits(this).sleep(name, ms);
+        return trackWait(this, (waits) => waits.sleep(name, ms));
     }
 
     waitFor<Value>(name: string, options: WaitOptions<Value> = {}): Promise<Value> {
-        return handled(new Waits(this).waitFor(name, options));
+        return trackWait(this, (waits) => waits.waitFor(name, options)).handled();
     }
 
     spawn<Result>(name: string, queue: string, data: unknown, options: SpawnOptions = {}): Promise<Child<Result>> {
@@ -221,7 +221,7 @@ export class LeasedJob<T> implements Job<T> {
     }
 
     join<Result>(children: readonly Child<Result>[]): Promise<Result[]> {
-        return new Waits(this).join(children as readonly Child[]) as Promise<Result[]>;
+        return trackWait(this, (waits) => waits.join(children as readonly Child[])) as Promise<Result[]>;
     }
 
     /** Settles as the handler does, or at an interruption. */

@@ -50,6 +50,11 @@ export class Journal {
         return this.get(step)?.state === State.OPEN;
     }
 
+    isWithdrawn(step: string): boolean {
+        const entry = this.get(step);
+        return entry?.kind === Kind.SIGNAL && entry.state === State.CANCELLED;
+    }
+
     isSurelyOpen(step: string): boolean {
         return this.#current.has(step);
     }
@@ -96,6 +101,13 @@ export class Journal {
         if (this.get(step)?.state !== State.FAILED) return;
         await this.raw.updateJob({ ...this.fence, step, forget: true });
         this.#entries.delete(step);
+    }
+
+    /** Ends a wait for a signal, and gives back the signal that it has taken. A timed-out wait stays as it is. */
+    async withdraw(step: string): Promise<void> {
+        const { stepNumber } = await this.raw.updateJob({ ...this.fence, step, forget: true });
+        if (stepNumber === 0) return this.refresh([step]);
+        this.#note(step, { kind: Kind.SIGNAL, state: State.CANCELLED, number: stepNumber });
     }
 
     async beginWait(step: string, wait: { signal?: string; timeout?: Duration }): Promise<void> {

@@ -2,12 +2,15 @@
 //
 // One loop takes one action at a time, and lets the handler react before the next. So each race keeps its winner.
 // In order of precedence, it begins a wait, reads waits, delivers a result, starts steps, stores a step, or parks.
+// A wait that has lost all its races takes no part in this, until the handler awaits it again.
 
 import { Fifo, onAbort } from "../waiting.js";
 import { Activity } from "./activity.js";
 import type { LeasedJob } from "./job.js";
 import { Journal } from "./journal.js";
 import { inScope } from "./scope.js";
+import { Signals } from "./signals.js";
+import { Tracked } from "./tracked.js";
 
 /** Time for which later results wait for the handler to reach a stored step. After that, the handler has changed. */
 const EXPECT_STEP_MS = 250;
@@ -28,6 +31,7 @@ interface Waiter {
 interface Turn extends Waiter {
     names: readonly string[];
     isWait: boolean;
+    isAbandoned?(): boolean;
     /** Runs just before the delivery. */
     prepare?(): Promise<void>;
 }
@@ -50,6 +54,7 @@ class Patience {
 
 export class Replay {
     readonly journal: Journal;
+    readonly signals: Signals;
     #loaded?: Promise<void>;
     #begins = new Fifo<Action>();
     #stores = new Fifo<Action>();
@@ -70,6 +75,7 @@ export class Replay {
 
     constructor(private readonly job: LeasedJob<unknown>) {
         this.journal = new Journal(job.raw, { name: job.resource, attempt: job.attempt });
+        this.signals = new Signals(this.journal);
         onAbort(job.signal, () => this.wake());
     }
 
@@ -85,6 +91,23 @@ export class Replay {
             this.#expected = this.journal.expected();
         };
         return (this.#loaded ??= load());
+    }
+
+    /** Returns the promise of a call for the handler, and lets the call see whether that promise is abandoned. */
+    track<T>(call: (isAbandoned: () => boolean) => Promise<T>): Tracked<T> {
+        const tracked: Tracked<T> = new Tracked(
+            call(() => tracked.isAbandoned),
+            () => this.wake(),
+        );
+        return tracked;
+    }
+
+    /** Begins a wait that `signals` knows. It runs as a write of `begin`. */
+    async beginSignalWait(name: string): Promise<void> {
+        const asked = new Set([...this.#turns].flatMap((turn) => turn.names));
+        const isReplaying = this.#expected.some((step) => !this.#delivered.has(step) && !asked.has(step));
+        if (!isReplaying && !this.job.isOver) await this.signals.withdrawRivals(name);
+        await this.signals.begin(name);
     }
 
     /** Makes a write that must come before further results and steps. */
@@ -108,9 +131,9 @@ export class Replay {
     }
 
     /** Returns when the waits have ended, and it is the turn of the last one. */
-    waits(names: readonly string[]): Promise<void> {
+    waits(names: readonly string[], isAbandoned: () => boolean): Promise<void> {
         this.#stopActivity();
-        return this.#turn({ names, isWait: true });
+        return this.#turn({ names, isWait: true, isAbandoned });
     }
 
     /** Makes the loop look for its next action. */
@@ -162,11 +185,13 @@ export class Replay {
         const { journal } = this;
         journal.noteLast(this.#lastSeen);
         const stale = new Set<string>();
+        /** The waits that have no result yet: open or withdrawn. */
         const open = new Set<string>();
         let first: { turn: Turn; number: number } | undefined;
         for (const turn of this.#turns) {
-            const unended = turn.names.filter((name) => journal.isOpen(name));
-            const last = unended.findLast((name) => journal.isSurelyOpen(name));
+            if (turn.isAbandoned?.()) continue;
+            const unended = turn.names.filter((name) => journal.isOpen(name) || journal.isWithdrawn(name));
+            const last = unended.findLast((name) => journal.isSurelyOpen(name) || journal.isWithdrawn(name));
             if (last !== undefined) open.add(last);
             else for (const name of unended) stale.add(name);
             if (unended.length > 0) continue;
@@ -205,7 +230,10 @@ export class Replay {
         if (number > (this.journal.parkedAfter ?? 0)) this.job.output.unmute();
         await turn.prepare?.();
         this.#turns.delete(turn);
-        for (const name of turn.names) this.#delivered.add(name);
+        for (const name of turn.names) {
+            this.#delivered.add(name);
+            this.signals.pending.delete(name);
+        }
         if (leavesWaits) this.#activity ??= new Activity(this.job);
         else this.#stopActivity();
         turn.resolve();
@@ -215,9 +243,15 @@ export class Replay {
         if (open.length === 0 || this.job.isOver) return undefined;
         const isWorking = this.job.output.running.size > 0 || this.job.calls > 0;
         const isBusy = !isWorking && this.#activity?.isBusy === true;
-        if (this.#forActivity.left(isBusy) > 0) this.#wakeAfter(ACTIVITY_CHECK_MS);
-        else if (!isWorking) return () => this.#park(open, isBusy);
-        if (!this.#watch && (isBusy || this.job.output.running.size > 0)) this.#startWatch();
+        const mayGoOn = this.#forActivity.left(isBusy) > 0;
+        const mayPark = !isWorking && !mayGoOn;
+        const isInStep = this.job.output.running.size > 0;
+        // A handler that is busy outside steps may still be replaying.
+        const wait = mayPark || isInStep ? open.find((name) => this.signals.needsRepair(name)) : undefined;
+        if (wait !== undefined) return this.#mustHold(Infinity) ? undefined : () => this.signals.repair(wait);
+        if (mayPark) return () => this.#park(open, isBusy);
+        if (mayGoOn) this.#wakeAfter(ACTIVITY_CHECK_MS);
+        if (!this.#watch && (isBusy || isInStep)) this.#startWatch();
         return undefined;
     }
 

@@ -10,6 +10,7 @@ import { WaitTimedOut, hopeless, isRefusal } from "./errors.js";
 import type { LeasedJob } from "./job.js";
 import { type SendOptions, newItem } from "./send.js";
 import { never } from "./steps.js";
+import type { Tracked } from "./tracked.js";
 
 export interface WaitOptions<T> {
     /** Time after which the wait throws `WaitTimedOut`, up to 366 days. Default: no limit. */
@@ -33,14 +34,18 @@ export interface Child<Result = unknown> {
 }
 
 export class Waits {
-    constructor(private readonly job: LeasedJob<unknown>) {}
+    /** `isAbandoned` returns true while the promise of this call has lost all its races. */
+    constructor(
+        private readonly job: LeasedJob<unknown>,
+        private readonly isAbandoned: () => boolean = () => false,
+    ) {}
 
     async sleep(name: string, ms: number): Promise<void> {
         await this.#begin(name, Kind.SLEEP, () => {
             const timeout = duration(typeof ms === "number" ? Math.max(ms, 0) : NaN);
             return () => this.job.replay.journal.beginWait(name, { timeout });
         });
-        await this.job.replay.waits([name]);
+        await this.job.replay.waits([name], this.isAbandoned);
     }
 
     async waitFor<T>(name: string, { timeoutMs, signal = name, schema }: WaitOptions<T>): Promise<T> {
@@ -48,9 +53,10 @@ export class Waits {
             if (typeof signal !== "string" || signal === "")
                 throw new FieldInvalid("`signal` must be the name of a signal", { metadata: { field: "signal" } });
             const timeout = duration(timeoutMs === undefined ? undefined : Math.max(timeoutMs, 0));
-            return () => this.job.replay.journal.beginWait(name, { signal, timeout });
+            this.job.replay.signals.pending.set(name, { signal, timeout, isAbandoned: this.isAbandoned });
+            return () => this.job.replay.beginSignalWait(name);
         });
-        await this.job.replay.waits([name]);
+        await this.job.replay.waits([name], this.isAbandoned);
         if (this.#entry(name).state === State.TIMED_OUT)
             throw hopeless(new WaitTimedOut(`the signal "${signal}" has not come in time`));
         return this.#checked(name, schema);
@@ -61,20 +67,23 @@ export class Waits {
             const item = newItem(data, options);
             return () => this.job.replay.journal.spawn(name, queue, item);
         });
-        const result = async (schema?: Schema<Result>) => {
-            await this.#awaitChildren([child]);
-            const failure = this.#failureOf(name);
-            if (failure) throw failure;
-            return this.#checked(name, schema);
-        };
+        const result = (schema?: Schema<Result>) =>
+            trackWait(this.job, (waits) => waits.#resultOf(child, schema)).handled();
         const id = present(this.#entry(name).child);
-        const child: Child<Result> = { id, name, result: (schema) => handled(result(schema)) };
+        const child: Child<Result> = { id, name, result };
         return child;
     }
 
     async join(children: readonly Child<unknown>[]): Promise<unknown[]> {
         await this.#awaitChildren(children);
         return children.map(({ name }) => this.#failureOf(name) ?? this.#valueOf(name));
+    }
+
+    async #resultOf<Result>(child: Child<Result>, schema?: Schema<Result>): Promise<Result> {
+        await this.#awaitChildren([child]);
+        const failure = this.#failureOf(child.name);
+        if (failure) throw failure;
+        return this.#checked(child.name, schema);
     }
 
     /** `prepare` checks the arguments, and returns the write that creates the wait. */
@@ -103,7 +112,8 @@ export class Waits {
         if (!children.every((child) => child?.id && replay.journal.get(child.name)?.child === child.id))
             throw new Reject("`join` takes the children that this job's `spawn` has returned: await each `spawn`");
         steps.moveOn();
-        await replay.waits(children.map(({ name }) => name));
+        const names = children.map(({ name }) => name);
+        await replay.waits(names, this.isAbandoned);
     }
 
     /** True if this delivery must begin no further wait. */
@@ -140,8 +150,6 @@ export class Waits {
     }
 }
 
-/** A wait may fail before the handler awaits it. That must not end the process as an unhandled rejection. */
-export function handled<T>(wait: Promise<T>): Promise<T> {
-    wait.catch(() => {});
-    return wait;
+export function trackWait<T>(job: LeasedJob<unknown>, wait: (waits: Waits) => Promise<T>): Tracked<T> {
+    return job.replay.track((isAbandoned) => wait(new Waits(job, isAbandoned)));
 }

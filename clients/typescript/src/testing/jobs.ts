@@ -20,10 +20,12 @@ const MAX_VALUE_BYTES = 256 << 10;
 const MAX_SPARED = 100;
 const DEFAULT_SETTINGS = { maxAttempts: 10, maxBackoffMs: 60_000 };
 
+type Signal = Pick<api.SignalJobRequest, "signal" | "value">;
+
 export class MemoryJob {
     readonly record: api.Job;
     readonly steps = new Map<string, api.JobStep>();
-    readonly signals: api.SignalJobRequest[] = [];
+    readonly signals: Signal[] = [];
     uncountedAttempts = 0;
     spared = 0;
     parkedAfterStep?: number;
@@ -115,6 +117,8 @@ export class MemoryJobs {
         const { step: name, result, progress, failed, nested, forget } = request;
         const job = this.check(request);
         if (progress) job.record.progress = progress;
+        const known = job.steps.get(name);
+        if (forget && known?.kind === Kind.SIGNAL) return this.#withdraw(job, known);
         if (forget) job.steps.delete(name);
         if (result && !name) job.record.result = result;
         if (!result || !name) return 0;
@@ -126,6 +130,8 @@ export class MemoryJobs {
     beginWait(request: api.BeginJobWaitRequest): number {
         const { step: name, signal, timeout } = request;
         const job = this.held(request);
+        // A withdrawn wait that begins anew is the newest.
+        job.steps.delete(name);
         const expireTime = timeout && timestampFromMs(this.now + msOf(timeout));
         const wait = this.#add(job, { name, kind: signal ? Kind.SIGNAL : Kind.SLEEP, signal, expireTime });
         const early = job.signals.findIndex((given) => given.signal === signal);
@@ -154,9 +160,7 @@ export class MemoryJobs {
     signal(request: api.SignalJobRequest): void {
         const job = this.find(request.name);
         if (job.hasEnded) throw new JobEnded(`${request.name} has ended, and takes no signal`);
-        const wait = job.openWaits.findLast(({ signal }) => signal === request.signal);
-        if (wait) this.#endStep(job, wait, State.COMPLETE, request.value);
-        else job.signals.push(request);
+        if (!this.#give(job, request)) job.signals.push(request);
     }
 
     nack(job: MemoryJob, { release, reject, spare, reason, delay, defaultDelay }: api.NackDeliveriesRequest): void {
@@ -189,6 +193,21 @@ export class MemoryJobs {
                 State.FAILED,
                 create(JobValueSchema, { data: utf8(error), contentType: "text/plain" }),
             );
+    }
+
+    /** Ends the newest open wait for a signal. Returns false if there is none. */
+    #give(job: MemoryJob, { signal, value }: Signal): boolean {
+        const wait = job.openWaits.findLast((one) => one.signal === signal);
+        if (wait) this.#endStep(job, wait, State.COMPLETE, value);
+        return wait !== undefined;
+    }
+
+    #withdraw(job: MemoryJob, wait: api.JobStep): number {
+        const { state, signal, value } = wait;
+        if (state !== State.OPEN && state !== State.COMPLETE) return 0;
+        this.#endStep(job, wait, State.CANCELLED);
+        if (state === State.COMPLETE && !this.#give(job, { signal, value })) job.signals.unshift({ signal, value });
+        return wait.number;
     }
 
     #add(job: MemoryJob, fields: Partial<Omit<api.JobStep, "$typeName">> & { name: string }): api.JobStep {

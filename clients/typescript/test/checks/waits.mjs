@@ -12,6 +12,9 @@ const decline = (job, calls) => {
     if (job.tries === 1) throw new RangeError("declined");
 };
 
+const reply = (job, n) => job.waitFor(`reply-${n}`, { signal: "reply" });
+const give = (job, value) => job.step(`give-${value}`, () => job.room.job(job.id).signal("reply", value));
+
 export default {
     async "a parked job holds no slot, uses no attempt, and commits once"({ room }) {
         const [paid, reasons] = [[], []];
@@ -136,6 +139,48 @@ export default {
         await handle.signal("stop", "signal");
         await handle.result();
         equal(winners, ["signal", "signal"]);
+    },
+
+    async "a signal after a lost race reaches the next wait, in each round and each replay"({ room }) {
+        const handle = await start(room, async (job) => {
+            const replies = [];
+            for (const n of range(3)) {
+                replies.push(await Promise.race([reply(job, `lost-${n}`), job.step(`quick-${n}`, () => "none")]));
+                await give(job, n);
+                replies.push(await reply(job, n));
+                await job.waitFor(`go-${n}`);
+            }
+            return replies;
+        });
+        for (const n of range(3)) {
+            for await (const { waits } of handle.watch()) if (waits[0]?.name === `go-${n}`) break;
+            await handle.signal(`go-${n}`);
+        }
+        equal(await handle.result(), ["none", 0, "none", 1, "none", 2]);
+    },
+
+    async "signals that several losers hold keep their order, and a withdrawn wait begins anew"({ room }) {
+        const handle = await start(room, async (job) => {
+            const older = job.data === "older" ? reply(job, "c") : undefined;
+            const losers = [reply(job, "a"), reply(job, "b")];
+            await Promise.race([...losers, job.step("quick", () => "none")]);
+            for (const value of [1, 2]) await give(job, value);
+            const replies = [await (older ?? reply(job, "c")), await reply(job, "d")];
+            await give(job, 3);
+            replies.push(await losers[0]);
+            failOnce(job);
+            return replies;
+        });
+        equal(await handle.result(), [1, 2, 3]);
+        equal(await (await room.queue("jobs").submit("older")).result(), [1, 2, 3]);
+    },
+
+    async "a wait beside a longer chain keeps its signal"({ room }) {
+        const handle = await start(room, (job) => {
+            const chain = give(job, 1).then(() => give(job, 2).then(() => reply(job, 1)));
+            return Promise.all([reply(job, 0), chain]).finally(() => failOnce(job));
+        });
+        equal(await handle.result(), [1, 2]);
     },
 
     async "a child that ended unobserved wins a later race"({ room }) {
