@@ -31,7 +31,7 @@ def family(when: str) -> Operation:
     children = [{"name": f"child-{number}", "body": [step(f"look-{number}")]} for number in range(CHILDREN)]
     body = [
         {"do": "children", "name": "research", "jobs": children, "body": [], "joins": True},
-        {"do": "signal", "name": "approval", "count": 1, "when": when},
+        {"do": "signal", "name": "approval", "count": 1, "when": when, "polls": False},
         step("pay"),
     ]
     return {"name": "parent", "body": body}

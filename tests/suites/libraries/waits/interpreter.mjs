@@ -127,11 +127,20 @@ class Interpreter {
         }
     }
 
-    async signal({ name, count }) {
+    async signal({ name, count, polls }) {
         this.tell("awaits", name);
         const values = [];
-        while (values.length < count) values.push(await this.job.waitFor(`${name} ${values.length}`, { signal: name }));
+        while (values.length < count) {
+            const wait = `${name} ${values.length}`;
+            values.push(await (polls ? this.poll(wait, name) : this.job.waitFor(wait, { signal: name })));
+        }
         return values;
+    }
+
+    async poll(name, signal, turn = 0) {
+        const wait = this.job.waitFor(`${name} ${turn}`, { signal });
+        const sleep = this.job.sleep(`${name} ${turn} limit`, 4 ** turn);
+        return (await Promise.race([wait, sleep])) ?? this.poll(name, signal, turn + 1);
     }
 
     async children({ jobs, body, joins }, out) {

@@ -135,7 +135,18 @@ class Interpreter:
     async def signal(self, operation, _):
         name = operation["name"]
         self.tell("awaits", name)
-        return [await self.job.wait_for(f"{name} {index}", signal=name) for index in range(operation["count"])]
+        receive = self.poll if operation["polls"] else self.job.wait_for
+        return [await receive(f"{name} {index}", signal=name) for index in range(operation["count"])]
+
+    async def poll(self, name, signal, turn=0):
+        wait = asyncio.create_task(self.job.wait_for(f"{name} {turn}", signal=signal))
+        sleep = asyncio.create_task(self.job.sleep(f"{name} {turn} limit", 4**turn / 1000))
+        try:
+            done, _ = await asyncio.wait([wait, sleep], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            wait.cancel()
+            sleep.cancel()
+        return wait.result() if wait in done else await self.poll(name, signal, turn + 1)
 
     async def children(self, operation, out):
         job = self.job

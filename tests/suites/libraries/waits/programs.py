@@ -19,6 +19,7 @@ A program is a list of operations, and returns the list of their values. Each op
 
 The loser of a race is a step that waits for the decision, a signal that the job gives itself afterwards, or a long
 sleep. So only a replay finds both sides finished, and must then keep the winner.
+A `signal` that `polls` races each wait against a sleep, which grows, and begins a new wait if that wins.
 """
 
 import itertools
@@ -88,7 +89,8 @@ class Generator:
 
     def wait(self, _: Scope) -> Operation:
         if self.toss():
-            return self.make("signal", count=self.dice.choice([1, 1, 2]), when=self.dice.choice(MOMENTS))
+            count, when = self.dice.choice([1, 1, 2]), self.dice.choice(MOMENTS)
+            return self.make("signal", count=count, when=when, polls=self.toss())
         return self.make(self.dice.choice(["sleep", "timeout"]), ms=self.dice.choice([1, 30, 300]))
 
     def step(self, scope: Scope) -> Operation:
