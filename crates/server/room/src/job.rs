@@ -16,6 +16,7 @@ pub(crate) mod spawn;
 pub(crate) mod step;
 pub(crate) mod update;
 pub(crate) mod wait;
+mod withdraw;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

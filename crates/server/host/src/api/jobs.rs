@@ -121,7 +121,7 @@ fn step_change(request: &v1::UpdateJobRequest) -> Result<StepChange, Fault> {
         return Err(Fault::field_invalid("step", "must be set together with failed, nested or forget"));
     }
     match (forget, result) {
-        (true, None) => Ok(StepChange::ForgetFailure),
+        (true, None) => Ok(StepChange::Forget),
         (true, Some(_)) => Err(Fault::field_invalid("result", "must not be set together with forget")),
         (false, None) if progress.is_none() || !step.is_empty() => {
             Err(Fault::field_invalid("result", "must be set, unless the request has only progress"))

@@ -3,6 +3,8 @@
 use bytes::Bytes;
 use conclave_types::{JobAttempt, JobId, RoomUid};
 
+use super::wait::Wait;
+use super::withdraw::withdraw;
 use super::{FLOW_LEVEL, Job, Step, StepSource, StepState, check_fence, counted, step};
 use crate::output::Output;
 use crate::state::State;
@@ -27,8 +29,8 @@ pub enum StepChange {
         has_failed: bool,
         is_nested: bool,
     },
-    /// Deletes the step if it is a failure of work.
-    ForgetFailure,
+    /// Deletes a failure of work, or [withdraws](super::withdraw) a wait for a signal.
+    Forget,
 }
 
 impl Default for StepChange {
@@ -75,10 +77,13 @@ fn change_step(
     change: StepChange,
     result: Option<Bytes>,
 ) -> Result<Option<u32>, ApplyError> {
-    let is_needed = job.flow.waits > 0 || change == StepChange::ForgetFailure;
+    let is_needed = job.flow.waits > 0 || change == StepChange::Forget;
     let earlier = if is_needed { Step::find(&state.overlay, &state.keys, (room, id), name)? } else { None };
-    if earlier.as_ref().is_some_and(|earlier| !earlier.source.is_work()) {
-        return Err(OutputRefusal::StepKindDiffers.into());
+    if let Some(step) = earlier.clone().filter(|earlier| !earlier.source.is_work()) {
+        return match change {
+            StepChange::Forget => withdraw(state, (room, id), job, Wait { name: name.to_owned(), step }),
+            StepChange::Store { .. } => Err(OutputRefusal::StepKindDiffers.into()),
+        };
     }
     match (change, result) {
         (StepChange::Store { has_failed, is_nested }, Some(result)) => {
@@ -90,7 +95,7 @@ fn change_step(
             };
             Ok((state.level >= FLOW_LEVEL).then(|| step.append(state, (room, id), job, name)))
         }
-        (StepChange::ForgetFailure, _) if earlier.is_some_and(|earlier| earlier.state == StepState::Failed) => {
+        (StepChange::Forget, _) if earlier.is_some_and(|earlier| earlier.state == StepState::Failed) => {
             step::delete(state, (room, id), name)?;
             Ok(None)
         }

@@ -1,7 +1,7 @@
 //! Begins and ends the waits of a job.
 //!
 //! A wait ends whether its job runs or is parked: by its timer, by a [signal](super::signal), or by the end of a
-//! [child](super::spawn). Invariant: a name is an open wait or an ended step, never both, and a wait ends once.
+//! [child](super::spawn). Invariant: a name is an open wait or an ended step, never both.
 
 use std::mem::discriminant;
 
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use conclave_types::job::{MAX_OPEN_WAITS, MAX_WAITS};
 use conclave_types::{JobAttempt, JobId, RoomUid, Timestamp};
 
-use super::{Job, RECORD_BYTES, Step, StepSource, StepState, check_fence, counted, signal};
+use super::{Job, RECORD_BYTES, Step, StepSource, StepState, check_fence, counted, signal, step};
 use crate::advance::Budget;
 use crate::codec::Record;
 use crate::keys::{Due, Tag};
@@ -18,7 +18,8 @@ use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, OutputRefusal, TableError, TableReads, Tables};
 
-/// Begins to wait for a signal, or without one for a time. Changes nothing if the job has this wait already.
+/// Begins to wait for a signal, or without one for a time. Changes nothing if the job has this wait already,
+/// unless it is [withdrawn](super::withdraw).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BeginJobWait {
     pub room: RoomUid,
@@ -46,7 +47,10 @@ impl Apply for BeginJobWait {
             if discriminant(&earlier.source) != discriminant(&source) {
                 return Err(OutputRefusal::StepKindDiffers.into());
             }
-            return Ok(Outcome::StepStored { number: earlier.number, revision: state.revision(room)? });
+            if earlier.state != StepState::Cancelled {
+                return Ok(Outcome::StepStored { number: earlier.number, revision: state.revision(room)? });
+            }
+            step::delete(state, at, &name)?;
         }
         let mut job = Job::track(state, room, &attempt.job)?;
         let mut wait = Wait::new(name, source, state.clock(), timeout_ms);

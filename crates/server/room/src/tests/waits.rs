@@ -88,7 +88,7 @@ pub(super) fn wait_operation() -> impl Strategy<Value = Operation> {
     let name = || prop::sample::select(vec!["step", "v", "w"]);
     let timeout = || prop::option::of(0..500u64);
     let step_change = prop_oneof![
-        Just(StepChange::ForgetFailure),
+        Just(StepChange::Forget),
         any::<(bool, bool)>().prop_map(|(has_failed, is_nested)| StepChange::Store { has_failed, is_nested }),
     ];
     prop_oneof![
@@ -156,7 +156,7 @@ fn only_a_failure_of_work_can_be_forgotten() {
     let failure = StepChange::Store { has_failed: true, is_nested: false };
     play(&mut shard, [change(attempt(1, 1), "card", failure), change(attempt(1, 1), "wallet", StepChange::default())]);
     assert_eq!(step(&shard, 1, "card").unwrap().step.state, StepState::Failed);
-    play(&mut shard, ["card", "wallet"].map(|name| change(attempt(1, 1), name, StepChange::ForgetFailure)));
+    play(&mut shard, ["card", "wallet"].map(|name| change(attempt(1, 1), name, StepChange::Forget)));
     assert_eq!((step(&shard, 1, "card"), step(&shard, 1, "wallet").unwrap().step.number), (None, 2));
 }
 

@@ -80,7 +80,7 @@ impl Rare for UpdateJob {
     fn to_message(&self) -> Self::Message {
         let (failed, nested, forget) = match self.change {
             StepChange::Store { has_failed, is_nested } => (has_failed, is_nested, false),
-            StepChange::ForgetFailure => (false, false, true),
+            StepChange::Forget => (false, false, true),
         };
         Self::Message {
             slot: self.room.slot.0.into(),
@@ -103,7 +103,7 @@ impl Rare for UpdateJob {
             result: message.result,
             step: message.step,
             change: match message.forget {
-                true => StepChange::ForgetFailure,
+                true => StepChange::Forget,
                 false => StepChange::Store { has_failed: message.failed, is_nested: message.nested },
             },
         })

@@ -49,7 +49,7 @@ pub fn operations() -> [Operation; 11] {
         .into(),
         CancelJob { room, job: attempt().job, if_sender: "a".parse().ok(), forget: true }.into(),
         step(StepChange::Store { has_failed: true, is_nested: true }),
-        step(StepChange::ForgetFailure),
+        step(StepChange::Forget),
         BeginJobWait { room, attempt: attempt(), step: "s".into(), signal: Some("g".into()), timeout_ms: Some(0) }
             .into(),
         SpawnJob {

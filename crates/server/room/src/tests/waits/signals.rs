@@ -84,3 +84,50 @@ fn kept_signals_are_bounded_but_an_awaited_one_always_arrives() {
         play(&mut shard, [wait_for(attempt(1, 1), "more"), signal(1, "more", &value).into()]);
     }
 }
+
+fn withdraw(name: &str) -> Operation {
+    change(attempt(1, 1), name, StepChange::Forget)
+}
+
+fn reply(name: &str) -> Operation {
+    begin(attempt(1, 1), name, Some("reply"), None)
+}
+
+fn end_of(shard: &Shard, name: &str) -> (StepState, bytes::Bytes) {
+    step(shard, 1, name).map(|view| (view.step.state, view.value)).unwrap()
+}
+
+#[test]
+fn withdrawn_wait_leaves_the_signals_to_the_next_waits_in_their_order() {
+    for position in 0..4 {
+        let mut shard = running();
+        let mut operations = vec![reply("lost"), withdraw("lost"), withdraw("lost")];
+        operations.splice(position..position, ["one", "two"].map(|value| signal(1, "reply", value).into()));
+        operations.extend([reply("second"), reply("third")]);
+        operations.into_iter().for_each(|operation| play(&mut shard, [operation]));
+        assert_eq!(
+            ["lost", "second", "third"].map(|name| end_of(&shard, name)),
+            [
+                (StepState::Cancelled, "".into()),
+                (StepState::Complete, "one".into()),
+                (StepState::Complete, "two".into())
+            ]
+        );
+    }
+}
+
+#[test]
+fn signal_that_is_given_back_ends_an_older_open_wait() {
+    let mut shard = running();
+    play(&mut shard, [reply("older"), reply("lost"), signal(1, "reply", "yes").into(), withdraw("lost")]);
+    assert_eq!(end_of(&shard, "older"), (StepState::Complete, "yes".into()));
+}
+
+#[test]
+fn withdrawn_wait_can_begin_anew_but_a_sleep_cannot_be_withdrawn() {
+    let mut shard = running();
+    play(&mut shard, [reply("lost"), signal(1, "reply", "yes").into(), withdraw("lost"), reply("lost")]);
+    assert_eq!(end_of(&shard, "lost"), (StepState::Complete, "yes".into()));
+    play(&mut shard, [begin(attempt(1, 1), "nap", None, Some(10))]);
+    assert_refused(&mut shard, withdraw("nap"), OutputRefusal::StepKindDiffers);
+}
