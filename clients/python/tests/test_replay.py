@@ -635,6 +635,24 @@ async def test_signal_between_the_end_of_a_sleep_and_the_wake_reaches_the_next_w
     assert (await handle.status()).result == ["none", "late"]
 
 
+async def test_signal_reaches_the_next_wait_if_the_replay_cancels_the_loser_before_its_wait():
+    runs = []
+
+    async def slow_in_the_replay(job):
+        runs.append(job.attempt)
+        return await (reply(job, 0) if len(runs) == 1 else asyncio.Future())
+
+    async def talk(job, tx):
+        return [await first_of(wait=slow_in_the_replay(job), none=job.sleep("limit", 60)), await reply(job, 1)]
+
+    room, handle = await start(talk)
+    await room.settle()
+    room.jump(60)
+    room._jobs.signal(room._jobs.find(handle.id), signal_request("late"))
+    await room.settle()
+    assert (await handle.status()).result == ["none", "late"]
+
+
 def signal_request(value):
     return conclave.v1.SignalJobRequest(signal="reply", value=_writes.job_value(value))
 

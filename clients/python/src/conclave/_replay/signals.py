@@ -18,6 +18,18 @@ class Signals:
         #: By cancelled wait: its signal.
         self._abandoned: dict[str, str] = {}
 
+    def note_unreached(self) -> None:
+        """Counts the loaded waits as cancelled until the handler reaches them, which a slow losing branch never does.
+
+        A wait whose signal an earlier run may have used is left out.
+        """
+        steps = self._journal.steps.values()
+        last_used = max((step.number for step in steps if step.kind == step.KIND_WORK), default=0)
+        last_used = max(last_used, self._journal.parked_after or 0)
+        for step in steps:
+            if step.kind == step.KIND_SIGNAL and (step.state == step.STATE_OPEN or step.number > last_used):
+                self._abandoned[step.name] = step.signal
+
     @contextmanager
     def awaiting(self, name: str, signal: str, seconds: float | None) -> Generator[None]:
         self._requests[name] = signal, seconds

@@ -207,6 +207,7 @@ class Turns:
         self._expected = {step.name: step.number for step in ended if step.kind == step.KIND_WORK}
         self._undelivered = {step.name for step in ended}
         self._recorded = self._journal.highest
+        self.signals.note_unreached()
         self._loaded.set()
 
     async def _act(self) -> bool:
