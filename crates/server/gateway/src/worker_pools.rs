@@ -76,6 +76,7 @@ async fn deliver(
 ) -> Result<(), Status> {
     let mut credit = Credit::new(if start.window == 0 { DEFAULT_WINDOW } else { start.window });
     let (started, mut revision, mut last_sent) = (Instant::now() + START_TIME, None, None);
+    let mut gathers_until = None;
     loop {
         let is_starting = Instant::now() < started;
         let idle_at = last_sent.unwrap_or(started) + core.options.max_stream_idle;
@@ -106,6 +107,7 @@ async fn deliver(
                 }
             },
             () = sleep_until(started), if is_starting => None,
+            () = sleep_until(gathers_until.unwrap_or(started)), if gathers_until.is_some() => None,
         };
         if let Some(deliveries) = deliveries {
             let response = ConsumePoolResponse { deliveries, unreachable: unreachable::names(core.outages.down()) };
@@ -113,11 +115,13 @@ async fn deliver(
             client.send(response).await?;
             last_sent = Some(Instant::now());
         }
+        gathers_until = None;
         if !start.held_only && (credit.has_heard_all() || Instant::now() >= started) {
             credit
                 .grant()
                 .into_iter()
                 .for_each(|(host, items)| links.grant(&host, items, credit.allows_suspect(&host)));
+            gathers_until = credit.gathers_until();
         } else if credit.has_heard_all() {
             return last_sent.map(drop).ok_or_else(|| ApiError::no_leader().into());
         }
