@@ -25,6 +25,7 @@
 
 mod active_requests;
 mod attach;
+mod input;
 mod ledger;
 mod relay;
 mod renewal;
@@ -61,6 +62,7 @@ pub use attach::MAX_HOST_FRAME_BYTES;
 
 use active_requests::ActiveRequests;
 use attach::Attaching;
+use input::Input;
 use ledger::Ledger;
 use relay::Relay;
 
@@ -91,7 +93,7 @@ pub fn connect(
     let (to_client, response_body) = ToClient::new(&caller);
     let onward = caller.onward(headers);
     let client = Client {
-        body,
+        input: Input::new(body, &caller.footprint),
         deframer: Deframer::new(MAX_FRAME_BYTES).counted(caller.footprint.waiting()),
         rest: Run::default(),
         meter: SessionMeter::default(),
@@ -107,7 +109,7 @@ pub fn connect(
 
 /// The client's side of the stream.
 struct Client {
-    body: Body,
+    input: Input,
     deframer: Deframer,
     /// Frames that the gateway read together with the client's first frame (Hello). They are forwarded to the host once
     /// the host has answered with Welcome.
@@ -125,10 +127,14 @@ struct Client {
 impl Client {
     /// Reads the client's next frames. Returns an empty batch when the client has finished sending.
     async fn read(&mut self) -> Result<Run, End> {
-        if let Some(run) = self.meter.take_delayed().await {
-            return Ok(run);
+        tokio::select! {
+            biased;
+            delayed = self.meter.take_delayed() => if let Some(run) = delayed {
+                return Ok(run);
+            },
+            never = self.input.read_ahead() => match never {},
         }
-        match wire::read(&mut self.body).await {
+        match self.input.read().await {
             Read::Data(bytes) => {
                 self.deframer.push(bytes).map_err(|error| End::Status(unary::status_from_frame_error("frame", error)))
             }
@@ -139,6 +145,11 @@ impl Client {
             }
             Read::Broken => Err(End::ClientGone),
         }
+    }
+
+    /// Like [`Self::read`], but without `has_space` it only counts what arrives, and never returns.
+    async fn read_if(&mut self, has_space: bool) -> Result<Run, End> {
+        if has_space { self.read().await } else { match self.input.read_ahead().await {} }
     }
 
     /// Waits until at least one complete frame has arrived from the client, and returns all complete frames. Returns

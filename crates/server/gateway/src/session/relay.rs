@@ -104,10 +104,8 @@ impl<'a> Relay<'a> {
             let host_sender = self.host.to_host.clone();
             let is_waiting = self.tickets.is_waiting();
             let write_host = !is_waiting && (!self.to_host.is_empty() || (!self.client.open && host_sender.is_some()));
-            let read_client = self.client.open
-                && self.to_host.is_empty()
-                && self.to_client.len() < MAX_UNSENT_PARTS
-                && self.session.ledger.has_room();
+            let has_space =
+                self.to_host.is_empty() && self.to_client.len() < MAX_UNSENT_PARTS && self.session.ledger.has_room();
             // Only the host's frames are large, and they are first in the queue.
             let unsent_bytes = self.to_client.iter().take(2).map(Bytes::len).sum();
             tokio::select! {
@@ -122,7 +120,7 @@ impl<'a> Relay<'a> {
                 (leader, term) = &mut led_elsewhere, if self.leave.is_none() => {
                     self.leave = Some(Failed::deposed(&leader, term));
                 }
-                run = self.client.read(), if read_client => {
+                run = self.client.read_if(has_space), if self.client.open => {
                     let run = run.map_err(Stopped::End)?;
                     self.queue_client_frames_for_host(run)?;
                 }
