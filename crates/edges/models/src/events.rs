@@ -2,6 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use conclave_edge::Body;
+use conclave_edge::budget::Footprint;
 use http::StatusCode;
 use http_body_util::BodyExt;
 
@@ -57,11 +58,12 @@ pub async fn next_chunk(body: &mut Body) -> Result<Option<Bytes>, Failure> {
 }
 
 pub async fn read_text(mut body: Body, limit_bytes: usize) -> Result<String, Failure> {
-    let mut bytes = Vec::new();
+    let (mut bytes, mut charge) = (Vec::new(), Footprint::current().kept());
     while let Some(chunk) = next_chunk(&mut body).await? {
         if bytes.len() + chunk.len() > limit_bytes {
             return Err(Failure::answer_too_large(limit_bytes));
         }
+        charge.try_set(bytes.len() + chunk.len()).map_err(Failure::memory_used)?;
         bytes.extend_from_slice(&chunk);
     }
     Ok(String::from_utf8(bytes).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
@@ -93,6 +95,14 @@ mod tests {
             assert_eq!(events.next().await.unwrap().unwrap(), ": comment\r\n\r\n");
             assert_eq!(events.next().await, Ok(None));
         }
+    }
+
+    #[tokio::test]
+    async fn answer_beyond_the_share_of_its_caller_fails() {
+        let footprint = Footprint::new(&conclave_edge::budget::Memory::new(1 << 20), None);
+        let endless = web::event_stream(stream::repeat(Bytes::from(vec![0; 4 << 10]))).into_body();
+        let failure = footprint.scope(read_text(endless, 2 << 20)).await.unwrap_err();
+        assert_eq!(failure.status, StatusCode::TOO_MANY_REQUESTS);
     }
 
     #[tokio::test(start_paused = true)]

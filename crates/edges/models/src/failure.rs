@@ -1,6 +1,7 @@
 //! The proxy's own errors, in a form that the SDKs of both providers read.
 
 use conclave_client::ClientError;
+use conclave_edge::budget::Exceeded;
 use conclave_edge::{Body, web};
 use http::{HeaderValue, Response, StatusCode};
 use serde_json::{Value, json};
@@ -47,6 +48,13 @@ impl Failure {
 
     pub fn answer_too_large(limit_bytes: usize) -> Failure {
         Failure::of_provider(&format!("sent more than {limit_bytes} bytes at once: ask for less"))
+    }
+
+    pub fn memory_used(holder: Exceeded) -> Failure {
+        let message = format!(
+            "the answer exceeds the {holder}'s share of the memory of a gateway (gateway.memory_mib): ask for less at once"
+        );
+        Failure::new(StatusCode::TOO_MANY_REQUESTS, message)
     }
 
     /// Returns the body of a response, which is also an event of a stream.

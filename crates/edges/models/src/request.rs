@@ -51,7 +51,7 @@ pub async fn relay(exchange: &Arc<Exchange>, method: Method, body: Body) -> Resu
     let (client, receiver) = mpsc::channel(1);
     let pieces = Pieces { receiver, _connection: is_streamed.then(|| exchange.connect()).transpose()? };
     let relay = Relay { exchange: exchange.clone(), call: Call::new(exchange, prompt), client, is_streamed };
-    let serving = relay.serve(Outbound { method, body, asking_for_usage });
+    let serving = Footprint::current().scope(relay.serve(Outbound { method, body, asking_for_usage }));
     exchange.shared.edge.finish_before_stop(exchange.shared.options.drain + LAST_WRITES, serving.in_current_span());
     if is_streamed { pieces.into_streamed_response().await } else { pieces.into_response().await }
 }
