@@ -162,6 +162,11 @@ impl Edge {
         self.now_ms() / 1_000
     }
 
+    /// Returns the gateway's budget of memory, for the buffers that belong to no HTTP request.
+    pub fn memory(&self) -> &Budget {
+        self.0.environment.memory.budget()
+    }
+
     /// Returns the client for all requests whose address a tenant chooses.
     pub fn outgoing(&self) -> &Outgoing {
         &self.0.environment.outgoing

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_client::ClientError;
-use conclave_edge::budget::Budget;
 use conclave_edge::{Caller, Edge, Peer};
 use conclave_tls::ServerTls;
 use futures::future::BoxFuture;
@@ -25,8 +24,8 @@ use wire::Wire;
 const MAX_CONNECTIONS: usize = 2_000;
 /// Maximum number of connections from one IPv4 address or one IPv6 network.
 const MAX_CONNECTIONS_OF_SOURCE: usize = 100;
-/// Maximum size of all mail that a gateway is receiving or delivering. Each source has a share.
-const MAX_BUFFERED_BYTES: usize = 128 << 20;
+/// Stands for a project in the gateway's memory, and has the sources of mail as its participants. It is no valid name.
+const ALL_MAIL: &str = "arriving mail";
 /// Time that a stopping gateway gives to the mail that it is storing.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause after a failure to accept, such as a lack of file descriptors.
@@ -47,7 +46,7 @@ pub struct Server {
 impl Server {
     /// Serves clients until [`Edge::closing`] fires.
     pub async fn serve(self, listener: TcpListener) {
-        let (server, memory) = (Arc::new(self), Budget::new(MAX_BUFFERED_BYTES));
+        let (memory, server) = (self.edge.memory().clone(), Arc::new(self));
         let closing = server.edge.closing();
         let mut sessions: JoinSet<()> = JoinSet::new();
         let mut sources: HashMap<Id, IpAddr> = HashMap::new();
@@ -68,7 +67,7 @@ impl Server {
             }
             // Without the option, the replies to pipelined commands are only slower.
             let _ = socket.set_nodelay(true);
-            let wire = Wire::new(Box::new(socket), memory.share(&source.to_string(), ""), closing.clone());
+            let wire = Wire::new(Box::new(socket), memory.share(ALL_MAIL, &source.to_string()), closing.clone());
             sources.insert(
                 sessions
                     .spawn(Peer { address: Some(peer), forwarded_for: None }.scope(session::serve(

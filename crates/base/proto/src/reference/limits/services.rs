@@ -301,7 +301,6 @@ const MAIL: Section = Section {
                 ),
                 ("smtp.rs", "MAX_CONNECTIONS", Count, "connections to a gateway (421)"),
                 ("smtp.rs", "MAX_CONNECTIONS_OF_SOURCE", Count, "connections from one address (421)"),
-                ("smtp.rs", "MAX_BUFFERED_BYTES", Bytes, "mail in progress at a gateway (452)"),
                 ("relay.rs", "TIMEOUT", Time, "the relay's time for a mail (451)"),
                 ("directory.rs", "limit", Count, "mailboxes of a project"),
                 ("contents.rs", "MAX_TEXT_BYTES", Bytes, "text of a mail in its item"),
