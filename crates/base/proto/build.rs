@@ -42,8 +42,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     fs::write(out.join("public_with_comments.binpb"), public.encode_file_descriptor_set())?;
     let mut public = public.file_descriptor_set();
     fs::write(out.join("public.binpb"), without_source_info(public.clone()).encode_to_vec())?;
-    // Native services are called and served through the method table, so stubs would only cost compile time.
-    let native = services.iter().filter(|service| service.methods.iter().all(|method| method.kind == "SERVICE"));
+    // These services are called and served through the method table, so stubs would only cost compile time.
+    let is_native = |method: &rules::Method| matches!(&*method.kind, "SERVICE" | "BUNDLE");
+    let native = services.iter().filter(|service| service.methods.iter().all(is_native));
     let native: Vec<&str> = native.map(|service| service.name.as_str()).collect();
     for file in &mut public.file {
         file.service.retain(|service| !native.contains(&service.name()));

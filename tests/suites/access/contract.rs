@@ -1,7 +1,7 @@
 //! Holds every method to what its descriptor declares: request ids, etags, pages, quotas and the audit.
 //!
 //! The test names no method. It takes each one's request from the samples that the matrix of credentials demands, and
-//! sets a field by appending it.
+//! sets a field by appending it. A method that a bundle can hold keeps the same contract there.
 
 use std::collections::BTreeMap;
 
@@ -20,12 +20,14 @@ use prost_types::field_descriptor_proto::Label;
 use prost_types::{DescriptorProto, FileDescriptorSet};
 
 use super::fixture::{Fixture, PROJECT, refused};
+use super::matrix::Way;
+use super::samples;
 use super::signer::Signer;
-use super::{matrix, samples};
 
 /// One method with a valid request.
 struct Trial<'a> {
     method: &'a Method,
+    way: Way,
     request: Bytes,
     messages: &'a BTreeMap<String, DescriptorProto>,
     raw: RawClient,
@@ -49,15 +51,18 @@ async fn every_method_keeps_the_contract_that_it_declares() -> Result<()> {
         let stores = |method: &&Method| {
             matches!(method.kind, Kind::Read | Kind::ReadAllShards | Kind::Write | Kind::Project | Kind::Service)
         };
-        for (index, method) in METHODS.iter().filter(is_for_tenants).filter(stores).enumerate() {
+        let methods = || METHODS.iter().filter(is_for_tenants).filter(stores);
+        let bundled = methods().filter(|method| method.can_be_bundled()).map(|method| (method, Way::InBundle));
+        let trials: Vec<_> = methods().map(|method| (method, Way::Alone)).chain(bundled).collect();
+        for (index, (method, way)) in trials.into_iter().enumerate() {
             let request = samples::prepare(&fixture, &client, method, &format!("rooms/row-{index}"))
                 .await
                 .context(method.name)?
                 .request;
             let credential = if matches!(method.scope, Scope::Project | Scope::Usage) { &fixture.key } else { &token };
             let raw = fixture.raw().await?.with_token(credential)?;
-            let result = Trial { method, request, messages: &messages, raw, owner: &owner }.run().await;
-            failures.extend(result.err().map(|error| format!("{}: {error:#}", method.name)));
+            let result = Trial { method, way, request, messages: &messages, raw, owner: &owner }.run().await;
+            failures.extend(result.err().map(|error| format!("{}, {way:?}: {error:#}", method.name)));
         }
         ensure!(failures.is_empty(), "{}", failures.join("\n"));
         fixture.finish()
@@ -75,7 +80,7 @@ impl Trial<'_> {
                 .context("a stale etag")?;
         }
         let before = self.count_audit_events().await?;
-        let request = self.with("request_id", self.method.name);
+        let request = self.with("request_id", &format!("{}-{:?}", self.method.name, self.way));
         let answer = match self.call(&request).await? {
             // This cluster has no container engine.
             Err(ClientError { reason: Some(ErrorReason::ContainersUnsupported), .. }) => return Ok(()),
@@ -147,7 +152,7 @@ impl Trial<'_> {
     }
 
     async fn call(&self, request: &[u8]) -> Result<Result<Bytes, ClientError>> {
-        matrix::call(&self.raw, self.method, &Bytes::copy_from_slice(request)).await
+        self.way.call(&self.raw, self.method, &Bytes::copy_from_slice(request)).await
     }
 
     /// Returns the request with a text in `field`, if it has that field.

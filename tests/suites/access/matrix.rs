@@ -3,7 +3,8 @@
 //! The test builds a matrix with one row per method and one column per credential. The rows come from `METHODS`, which
 //! is generated from the protobuf descriptor. All cells of a row send the same request. The call with the valid
 //! credential comes last. Its success therefore also shows that the refused calls before it did not delete or use up
-//! the data that the request needs. Run with `--nocapture` to see the matrix as a Markdown table.
+//! the data that the request needs. Calls that change nothing are also sent in a bundle, which has no row of its own.
+//! Run with `--nocapture` to see the matrix as a Markdown table.
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
@@ -11,7 +12,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use conclave_auth::AccessibleRooms;
 use conclave_client::ClientError;
-use conclave_proto::methods::{Kind, METHODS, Method, Scope};
+use conclave_proto::methods::{Effect, Kind, METHODS, Method, Scope};
 use conclave_proto::v1::ErrorReason::{OtherRoom, ScopeMissing};
 use conclave_proto::v1::ErrorReason::{TokenExpired, TokenInvalid, TokenMissing, TokenRevoked};
 use conclave_proto::v1::*;
@@ -42,7 +43,7 @@ async fn every_method_gives_every_kind_of_credential_the_expected_answer() -> Re
         let client = fixture.user(&credentials.valid).await?;
         let raw = fixture.raw().await?;
         let mut failures = Vec::new();
-        for (index, method) in METHODS.iter().enumerate() {
+        for (index, method) in METHODS.iter().filter(|method| method.kind != Kind::Bundle).enumerate() {
             let room = format!("rooms/row-{index}");
             let sample = samples::prepare(&fixture, &client, method, &room).await.context(method.name)?;
             let row = credentials.row(&fixture, method, &sample, &room)?;
@@ -56,12 +57,17 @@ async fn every_method_gives_every_kind_of_credential_the_expected_answer() -> Re
                     answers.push("n/a".to_owned());
                     continue;
                 };
-                let answer = cell.run(&raw, method, &sample).await.unwrap_or_else(|error| format!("{error:#}"));
                 let expected = cell.expected.map_or("OK", reason_name);
-                if answer != expected {
-                    failures.push(format!("{}, {title}: {answer} instead of {expected}", method.name));
+                let changes_nothing = cell.expected.is_some() || method.effect == Effect::Read;
+                let in_bundle = changes_nothing && cell.session_room.is_none() && method.can_be_bundled();
+                for way in in_bundle.then_some(Way::InBundle).into_iter().chain([Way::Alone]) {
+                    let answer =
+                        cell.run(&raw, way, method, &sample).await.unwrap_or_else(|error| format!("{error:#}"));
+                    if answer != expected {
+                        failures.push(format!("{}, {title}, {way:?}: {answer} instead of {expected}", method.name));
+                    }
+                    answers.extend((way == Way::Alone).then_some(answer));
                 }
-                answers.push(answer);
             }
             println!("| {} | {} |", method.name, answers.join(" | "));
         }
@@ -266,11 +272,11 @@ impl Cell {
     }
 
     /// Sends the request, and returns `OK` or the name of the error's reason.
-    async fn run(&self, raw: &RawClient, method: &Method, sample: &Sample) -> Result<String> {
+    async fn run(&self, raw: &RawClient, way: Way, method: &Method, sample: &Sample) -> Result<String> {
         let client = if self.credential.is_empty() { raw.clone() } else { raw.with_token(&self.credential)? };
         let answer = match &self.session_room {
             Some(room) => send_frame(&client, room, method, &sample.request).await?,
-            None => call(&client, method, &sample.request).await?,
+            None => way.call(&client, method, &sample.request).await?,
         };
         match answer {
             Ok(response) => {
@@ -285,6 +291,32 @@ impl Cell {
             Err(ClientError { reason: Some(ErrorReason::HostChangeRefused), .. }) => Ok("OK".to_owned()),
             Err(error) => Ok(error.reason.map_or_else(|| error.to_string(), |reason| reason_name(reason).to_owned())),
         }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Way {
+    Alone,
+    InBundle,
+}
+
+impl Way {
+    pub async fn call(
+        self,
+        client: &RawClient,
+        method: &Method,
+        request: &Bytes,
+    ) -> Result<Result<Bytes, ClientError>> {
+        if self == Way::Alone {
+            return call(client, method, request).await;
+        }
+        let calls = vec![request!(BundledCall { method: method.path, request: request.clone() })];
+        let bundle = CallBundleRequest { calls }.encode_to_vec().into();
+        let answer = match call(client, &<CallBundleRequest as conclave_proto::methods::Call>::METHOD, &bundle).await? {
+            Ok(response) => CallBundleResponse::decode(response)?.answers.pop().context("no answer")?,
+            Err(error) => return Ok(Err(error)),
+        };
+        Ok(answer.status.map_or(Ok(answer.response), |status| Err(status.into())))
     }
 }
 

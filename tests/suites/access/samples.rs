@@ -65,6 +65,7 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
             let sign = request!(SignFileUrlRequest { name: format!("{room}/files/a"), write: true });
             vec![sample(sign).needing(Scope::FilesWrite).not_needing_existing_room()]
         }
+        "BundleService" => vec![sample(bundle_of_reads(room))],
         "RoomKeyService" => room_key_samples(client, room).await?,
         "ModelService" => vec![sample(request!(ListModelUsageRequest { parent: PROJECT }))],
         "MeasureService" => vec![sample(request!(MeasureRoomsRequest { parent: "shards/0" }))],
@@ -89,6 +90,14 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
     };
     let found = samples.into_iter().find(|sample| sample.method == method.name);
     found.with_context(|| format!("add a sample request for {} to samples.rs", method.name))
+}
+
+fn bundle_of_reads(room: &str) -> CallBundleRequest {
+    let read = |number: usize| {
+        let get = sample(request!(GetEntryRequest { name: format!("{room}/state/{number}") }));
+        request!(BundledCall { method: GetEntryRequest::METHOD.path, request: get.request })
+    };
+    CallBundleRequest { calls: (0..16).map(read).collect() }
 }
 
 fn sample<R: Call>(request: R) -> Sample {

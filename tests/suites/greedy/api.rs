@@ -41,7 +41,8 @@ pub async fn cases(scene: &Scene, protocol: Protocol) -> Result<Vec<Case>> {
         let service = pool.get_service_by_name(service).context(method.path)?;
         let descriptor = service.methods().find(|found| found.name() == method.name).context(method.path)?;
         let takes_stream = descriptor.is_client_streaming();
-        if method.kind == Kind::Shard || (takes_stream && matches!(protocol, Protocol::GrpcWeb | Protocol::Json)) {
+        let is_missing = method.kind == Kind::Shard || (method.kind == Kind::Bundle && protocol == Protocol::Json);
+        if is_missing || (takes_stream && matches!(protocol, Protocol::GrpcWeb | Protocol::Json)) {
             continue;
         }
         let name = format!("{} unfinished", method.name);

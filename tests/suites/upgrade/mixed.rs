@@ -46,6 +46,8 @@ pub async fn serve(site: &mut Site, released: &Release, old: usize) -> Result<()
         let mut refusals = call_methods_added_after_release(&new_client, &room, released.level).await;
         refusals.extend(try_newly_added_streaming_methods(&new_client, &room, released.level).await);
         refusals.extend(send_frames_old_release_lacks(&new_client, &room, released.level).await?);
+        let bundle = new_client.stream(v1::CallBundleRequest::default()).await;
+        refusals.push((v1::CallBundleRequest::METHOD.name, bundle.err().map(Into::into)));
         for method in METHODS.iter().filter(|method| method.feature_level > released.level) {
             ensure!(refusals.iter().any(|(name, _)| *name == method.name), "{} was not tried", method.name);
         }

@@ -1,5 +1,6 @@
 //! An authenticated connection to a gateway, for unary calls and event streams.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_network::{HTTP2_FRAME_BYTES, Network};
@@ -7,12 +8,15 @@ use conclave_proto::codec::MessageCodec;
 use conclave_proto::methods::{Call, Repeat};
 use conclave_proto::v1;
 use conclave_tls::ClientTls;
+use conclave_types::limits::MAX_BUNDLED_REQUEST_BYTES;
 use http::uri::PathAndQuery;
+use prost::Message;
 use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};
 
+use crate::bundles::Bundler;
 use crate::{ClientError, EventStream};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,6 +41,7 @@ pub struct Client {
     authorization: Option<MetadataValue<Ascii>>,
     headers: Option<Box<http::HeaderMap>>,
     gives_request_ids: bool,
+    bundler: Arc<Bundler>,
 }
 
 impl Client {
@@ -54,7 +59,7 @@ impl Client {
         let channel = network.connect(&with_keepalive(endpoint)).await;
         let channel = channel
             .map_err(|error| ClientError::new(Code::Unavailable, None, format!("{address}: {}", chain(&error))))?;
-        Ok(Client { channel, authorization, headers: None, gives_request_ids: false })
+        Ok(Client { channel, authorization, headers: None, gives_request_ids: false, bundler: Arc::default() })
     }
 
     /// Returns a client that connects on its first call and has no token; see [`Client::with_token`]. Must be called
@@ -69,12 +74,12 @@ impl Client {
             _ => with_keepalive(endpoint),
         };
         let channel = network.connect_lazy(&endpoint);
-        Ok(Client { channel, authorization: None, headers: None, gives_request_ids: false })
+        Ok(Client { channel, authorization: None, headers: None, gives_request_ids: false, bundler: Arc::default() })
     }
 
     /// Returns a client that shares this client's connection and makes its calls with `token`.
     pub fn with_token(&self, token: &str) -> Result<Client, ClientError> {
-        Ok(Client { authorization: Some(bearer(token)?), ..self.clone() })
+        Ok(Client { authorization: Some(bearer(token)?), bundler: Arc::default(), ..self.clone() })
     }
 
     /// Returns a client that adds a random `request_id` to each unary write that has none. The id lets the gateway
@@ -89,6 +94,7 @@ impl Client {
     pub fn with_headers(mut self, headers: http::HeaderMap) -> Client {
         if !headers.is_empty() {
             self.headers.get_or_insert_default().extend(headers);
+            self.bundler = Arc::default();
         }
         self
     }
@@ -118,10 +124,18 @@ impl Client {
     }
 
     /// Makes a unary call of any kind. Methods such as [`Client::get_room`] are wrappers around this method.
+    /// Small calls that clones of this client make at the same moment share one request.
     pub async fn call<R: Call>(&self, mut request: R) -> Result<R::Response, ClientError> {
         // A receipt costs two writes, and a gateway never repeats such a call.
         if let Some(request_id) = request.request_id_mut().filter(|_| R::METHOD.repeat != Repeat::Receipt) {
             self.identify(request_id);
+        }
+        let can_be_bundled = R::METHOD.can_be_bundled() && request.encoded_len() <= MAX_BUNDLED_REQUEST_BYTES;
+        let in_flight = can_be_bundled.then(|| self.bundler.begin());
+        if in_flight.as_ref().is_some_and(|call| !call.is_alone)
+            && let Some(response) = self.bundler.call(self, &R::METHOD, request.encode_to_vec().into()).await
+        {
+            return R::Response::decode(response?).map_err(|error| Status::internal(error.to_string()).into());
         }
         let (path, codec) = (PathAndQuery::from_static(R::METHOD.path), MessageCodec::default());
         Ok(self.ready().await?.unary(self.request(request), path, codec).await?.into_inner())

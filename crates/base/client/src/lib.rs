@@ -17,6 +17,7 @@
 //! Start with [`Session`]. Its in-flight frames are in `session/window.rs`, its subscriptions in
 //! `session/subscription.rs`, and its reconnect loop in `session/driver.rs`.
 
+mod bundles;
 mod client;
 mod cluster_watch;
 mod document_reader;

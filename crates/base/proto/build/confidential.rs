@@ -25,6 +25,8 @@ const MESSAGES: &[&str] = &[
     "SendRoomCallRequest",
     "RegistryLogin",
     "RunContainerRequest",
+    "BundledCall",
+    "BundledAnswer",
 ];
 
 /// Returns the protobuf paths of the messages in `MESSAGES`. prost must not derive `Debug` for these messages.

@@ -14,7 +14,8 @@ pub fn generate(services: &[Service]) -> String {
     let revisions = lines(frames().filter(|method| method.has_revision), |method| {
         format!("server_frame::Body::{}(response) => response.revision,", variant(method))
     });
-    let has_handler = |method: &Method| !matches!(method.kind.as_str(), "SESSION" | "PROJECT" | "SERVICE" | "POOL");
+    let has_handler =
+        |method: &Method| !matches!(method.kind.as_str(), "SESSION" | "PROJECT" | "SERVICE" | "POOL" | "BUNDLE");
     let served = services.iter().filter(|service| service.methods.iter().all(has_handler));
     let lists = [
         list(
@@ -126,10 +127,7 @@ fn service(service: &Service) -> String {
 }
 
 fn unary<'a>(methods: impl IntoIterator<Item = &'a Method>) -> String {
-    let unary = methods.into_iter().filter(|method| {
-        !matches!(method.kind.as_str(), "STREAM" | "SESSION" | "CALL_STREAM" | "SERVICE_WATCH" | "POOL_STREAM")
-    });
-    lines(unary, |method| signature(method) + ";")
+    lines(methods.into_iter().filter(|method| method.is_unary()), |method| signature(method) + ";")
 }
 
 fn streams<'a>(methods: impl IntoIterator<Item = &'a Method>) -> String {

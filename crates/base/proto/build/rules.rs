@@ -43,6 +43,12 @@ pub struct Method {
     pub has_large_response: bool,
 }
 
+impl Method {
+    pub fn is_unary(&self) -> bool {
+        !matches!(&*self.kind, "STREAM" | "SESSION" | "CALL_STREAM" | "SERVICE_WATCH" | "POOL_STREAM" | "BUNDLE")
+    }
+}
+
 /// Returns the public services. If a method breaks a rule, the error names the method and the rule.
 pub fn services(pool: &DescriptorPool) -> Result<Vec<Service>, String> {
     let public = pool.services().filter(|service| service.package_name() == PACKAGE);
@@ -102,7 +108,7 @@ fn check(method: &Method, descriptor: &MethodDescriptor) -> Result<(), &'static 
     let rules = [
         (kind != "UNSPECIFIED" && method.scope != "UNSPECIFIED", "it needs `option (rules)` with a kind and a scope"),
         (
-            method.resource.is_some() || matches!(kind, "LIMITS" | "SESSION" | "PROJECT"),
+            method.resource.is_some() || matches!(kind, "LIMITS" | "SESSION" | "PROJECT" | "BUNDLE"),
             "field 1 of its request must be `name` or `parent`: gateways route by it",
         ),
         (method.effect != "UNSPECIFIED", "it needs an `effect`"),
@@ -121,8 +127,7 @@ fn check(method: &Method, descriptor: &MethodDescriptor) -> Result<(), &'static 
         ),
         (method.at_most_once.is_none() || kind == "RECEIVE", "only a receive may have FIELD_ROLE_AT_MOST_ONCE"),
         (
-            descriptor.is_server_streaming()
-                == matches!(kind, "STREAM" | "SESSION" | "CALL_STREAM" | "SERVICE_WATCH" | "POOL_STREAM"),
+            descriptor.is_server_streaming() != method.is_unary(),
             "it must return a stream if, and only if, it has KIND_STREAM",
         ),
         (

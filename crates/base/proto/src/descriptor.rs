@@ -122,9 +122,9 @@ fn field_1_of_every_routed_request_is_the_resource_name() {
         let all = files.iter().flat_map(messages);
         let (_, _, message) = all.into_iter().find(|(name, ..)| name == input).expect("the request is in the package");
         // Skip the methods whose requests need no resource name for routing. `Connect` names its room in its first
-        // frame. `GetLimits` and the methods for projects are not routed, because the gateway answers them itself.
+        // frame. `GetLimits`, bundles and the methods for projects are not routed, because the gateway answers them.
         let rules = METHODS.iter().find(|rules| rules.name == method.name()).expect("rules of each method");
-        if matches!(rules.kind, Kind::Session | Kind::Limits | Kind::Project) {
+        if matches!(rules.kind, Kind::Session | Kind::Limits | Kind::Project | Kind::Bundle) {
             continue;
         }
         assert_field_1_is_a_string_named(message, &["name", "parent"]);

@@ -15,6 +15,7 @@ use prost::Message;
 
 pub use crate::v1::method_rules::{Effect, Kind, Repeat, Resume, Scope};
 use crate::v1::{self, client_frame, server_frame};
+use crate::wire::Fields;
 
 /// Properties of one RPC method, such as its gRPC path and the permission that it needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,6 +92,24 @@ impl Method {
         BY_PATH.get(path).copied()
     }
 
+    /// True if the answer to this encoded request may wait for another client.
+    pub fn may_wait(&self, request: &[u8]) -> bool {
+        /// Number of the field `GetEntryRequest.for_update`.
+        const FOR_UPDATE: u32 = 3;
+        let is_for_update = || {
+            let values = Fields::of(request).flatten().filter(|(number, _)| *number == FOR_UPDATE);
+            values.last().is_some_and(|(_, value)| value.flag() == Ok(true))
+        };
+        self.kind == Kind::Receive
+            || self.name == v1::GetToolkitRequest::METHOD.name
+            || (self.name == v1::GetEntryRequest::METHOD.name && is_for_update())
+    }
+
+    /// True if a bundle can hold a small request of this method that does not [wait](Self::may_wait).
+    pub fn can_be_bundled(&self) -> bool {
+        matches!(self.kind, Kind::Read | Kind::Write | Kind::Ephemeral) && !self.may_wait(&[])
+    }
+
     /// Finds a method by the field number of a frame's body.
     pub fn find_by_frame_field_number(field: u32) -> Option<&'static Method> {
         METHODS.iter().find(|method| method.frame_field == Some(field))
@@ -121,6 +140,14 @@ mod tests {
         };
         assert_eq!(Method::by_path(expected.path), Some(&expected));
         assert_eq!(Method::by_path("/conclave.v1.QueueService/Unknown"), None);
+    }
+
+    #[test]
+    fn read_of_an_entry_may_wait_only_with_for_update() {
+        for for_update in [false, true] {
+            let request = v1::GetEntryRequest { for_update, ..Default::default() };
+            assert_eq!(v1::GetEntryRequest::METHOD.may_wait(&request.encode_to_vec()), for_update);
+        }
     }
 
     #[test]

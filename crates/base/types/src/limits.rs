@@ -245,3 +245,8 @@ pub const CALL_RECONNECT_MS: u64 = 30_000;
 /// Default timeout of a call with one result, and the allowed range of the timeouts in requests.
 pub const DEFAULT_CALL_TIMEOUT_MS: u64 = 60_000;
 pub const CALL_TIMEOUT_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=24 * 60 * 60 * 1_000;
+
+/// Maximum number of calls in a bundle.
+pub const MAX_BUNDLED_CALLS: usize = 64;
+/// Maximum size of a request in a bundle. A larger one would delay the others, and copying it would cost what is saved.
+pub const MAX_BUNDLED_REQUEST_BYTES: usize = 4 << 10;

@@ -30,12 +30,12 @@ pub struct Route {
 }
 
 impl Routes {
-    /// Reads an encoded `FileDescriptorSet`. Methods that take a stream of requests get no route.
+    /// Reads an encoded `FileDescriptorSet`. Methods that take a stream of requests or encoded calls get no route.
     fn read(descriptors: &[u8]) -> Result<Routes, String> {
         let pool = DescriptorPool::decode(descriptors).map_err(|error| error.to_string())?;
         let option = pool.get_extension_by_name("conclave.v1.http").ok_or("the option `http` is not defined")?;
         let mut routes = Routes { documented: Vec::new(), aliases: Vec::new() };
-        for service in pool.services() {
+        for service in pool.services().filter(|service| service.name() != "BundleService") {
             for method in service.methods().filter(|method| !method.is_client_streaming()) {
                 let parse =
                     |text: &str| Route::parse(text, &method).map_err(|rule| format!("{}: {rule}", method.name()));
@@ -113,8 +113,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_method_but_the_session_has_a_route_that_no_other_hides() {
-        assert_eq!(ROUTES.documented.len(), METHODS.iter().filter(|method| method.kind != Kind::Session).count());
+    fn every_method_but_sessions_and_bundles_has_a_route_that_no_other_hides() {
+        let routed = METHODS.iter().filter(|method| !matches!(method.kind, Kind::Session | Kind::Bundle));
+        assert_eq!(ROUTES.documented.len(), routed.count());
         for route in ROUTES.documented.iter().chain(&ROUTES.aliases) {
             let found = ROUTES.find(&route.http_method, &route.template.to_openapi()).unwrap();
             assert_eq!(found.method.name, route.method.name);

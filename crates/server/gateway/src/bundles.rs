@@ -57,16 +57,26 @@ struct Waiting {
     path: &'static str,
     claims: HeaderValue,
     request: Bytes,
+    has_company: bool,
     waiter: Waiter,
 }
 
 /// Counts a write as in flight until it is dropped.
-pub struct Write(Arc<HostConnections>);
+pub struct Write {
+    host: Arc<HostConnections>,
+    has_company: bool,
+}
 
 impl Write {
     pub fn begin(host: Arc<HostConnections>) -> Write {
         host.bundler.in_flight.fetch_add(1, Ordering::Relaxed);
-        Write(host)
+        Write { host, has_company: false }
+    }
+
+    /// Marks a write that a client has sent together with others, so that waiting for more would gain little.
+    pub fn with_its_company(mut self) -> Write {
+        self.has_company = true;
+        self
     }
 
     /// Returns the response, or `None` if the write must be sent alone. Both messages have their gRPC prefix.
@@ -80,17 +90,18 @@ impl Write {
         let claims = claims().filter(|claims| claims.len() <= space)?;
         let queue = self.join_or_open_stream()?;
         let (waiter, answer) = oneshot::channel();
-        queue.try_send(Waiting { path, claims, request: request.slice(PREFIX_BYTES..), waiter }).ok()?;
+        let request = request.slice(PREFIX_BYTES..);
+        queue.try_send(Waiting { path, claims, request, has_company: self.has_company, waiter }).ok()?;
         answer.await.unwrap_or_else(|_| Some(Err(Failed::cut())))
     }
 
     fn join_or_open_stream(&self) -> Option<mpsc::Sender<Waiting>> {
-        let bundler = &self.0.bundler;
+        let bundler = &self.host.bundler;
         let mut queue = bundler.queue.lock();
         queue.take_if(|queue| queue.is_closed());
         if queue.is_none() && bundler.in_flight.load(Ordering::Relaxed) >= BUSY_WRITES {
             let (sender, writes) = mpsc::channel(MAX_UNSENT);
-            tokio::spawn(run_stream(self.0.clone(), Unsent { first: None, writes }));
+            tokio::spawn(run_stream(self.host.clone(), Unsent { first: None, writes }));
             *queue = Some(sender);
         }
         queue.clone()
@@ -99,7 +110,7 @@ impl Write {
 
 impl Drop for Write {
     fn drop(&mut self) {
-        self.0.bundler.in_flight.fetch_sub(1, Ordering::Relaxed);
+        self.host.bundler.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -114,8 +125,9 @@ impl Unsent {
     async fn feed(&mut self, bundler: &Bundler, parts: &mpsc::Sender<Part>, unanswered: &Unanswered) -> Option<()> {
         let mut indexes = 0..;
         loop {
-            self.first = Some(self.writes.recv().await?);
-            if bundler.in_flight.load(Ordering::Relaxed) >= CROWDED_WRITES && self.writes.len() < MAX_WRITES {
+            let has_company = self.first.insert(self.writes.recv().await?).has_company;
+            let is_crowded = bundler.in_flight.load(Ordering::Relaxed) >= CROWDED_WRITES;
+            if is_crowded && !has_company && self.writes.len() < MAX_WRITES {
                 tokio::time::sleep(CROWDED_WAIT).await;
             }
             tokio::task::yield_now().await;
@@ -165,7 +177,7 @@ async fn run_stream(host: Arc<HostConnections>, mut unsent: Unsent) {
 
 fn pack(writes: impl Iterator<Item = Waiting>) -> (CallBundleRequest, Vec<Waiter>) {
     let (mut bundle, mut waiters) = (CallBundleRequest::default(), Vec::new());
-    for Waiting { path, claims, request, waiter } in writes {
+    for Waiting { path, claims, request, waiter, .. } in writes {
         if bundle.claims.last().is_none_or(|last| last != claims.as_bytes()) {
             bundle.claims.push(Bytes::copy_from_slice(claims.as_bytes()));
         }

@@ -64,7 +64,7 @@ pub struct Core {
     /// Owns the task of each WebSocket.
     pub sockets: TaskTracker,
     /// Tracks the tasks that close a session after its WebSocket editor has disconnected or its call has ended, and
-    /// those that store a part of a file or read a shared stream.
+    /// those that store a part of a file, read a shared stream or answer a bundle.
     pub leaving: TaskTracker,
     /// Has one permit, so that the gateway processes only one large editor message at a time. A message is large if it
     /// does not fit in one `PushUpdate` request.

@@ -7,35 +7,26 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use conclave_auth::AccessibleRooms;
-use conclave_budget::{Footprint, Held};
+use conclave_budget::Footprint;
 use conclave_network::Peer;
-use conclave_proto::limits;
 use conclave_proto::methods::{Kind, Method};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
-use conclave_telemetry::{Figures, page, trace};
+use conclave_telemetry::{Figures, page};
 use conclave_types::limits::MAX_UNARY_BYTES;
 use futures::TryFutureExt;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, Version};
 use http_body_util::{BodyStream, StreamBody};
-use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tonic_web::GrpcWebLayer;
 use tower::{Service, ServiceBuilder, ServiceExt, service_fn};
 use tower_http::cors::{AllowHeaders, Any, CorsLayer};
-use tracing::Instrument;
 
-use crate::admission::may_wait;
 use crate::auth::{Admit, Authority, Caller};
-use crate::collect::collect;
 use crate::core::Core;
-use crate::files::FileMethod;
-use crate::frames::{Run, framed};
 use crate::inflate::{Messages, inflate};
-use crate::list_rooms::list_rooms;
 use crate::mounts::{HttpService, Mounts};
 use crate::output::count_response;
 use crate::places::CALL_RETRY_DELAY;
@@ -46,7 +37,7 @@ use crate::signal_page;
 use crate::socket_calls;
 use crate::stream;
 use crate::unary::Call;
-use crate::{projects, websocket, wire};
+use crate::{answer, client_bundles, websocket, wire};
 
 type Handled = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
@@ -56,11 +47,6 @@ const GRPC: &[u8] = b"application/grpc";
 const GRPC_WEB: &[u8] = b"application/grpc-web";
 /// Time for which a browser may cache a CORS preflight response.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(24 * 60 * 60);
-/// Time for which the gateway waits for a call's request body without watching whether the call's credential expires or
-/// is revoked. Most bodies arrive within this time, so most calls avoid the cost of watching.
-const LATE_BODY: Duration = Duration::from_millis(100);
-/// Size from which the answer to a read must fit the share of its caller.
-const LARGE_ANSWER_BYTES: usize = 64 << 10;
 
 /// The gateway's HTTP service. It serves:
 /// - `conclave.v1` over gRPC, gRPC-Web and WebSockets, with load shedding and authentication;
@@ -186,134 +172,27 @@ pub async fn handle(core: Arc<Core>, authority: &Arc<Authority>, request: Reques
     let Some(caller) = parts.extensions.remove::<Caller>() else {
         return wire::refused(&ApiError::token_missing().into()).into();
     };
-    if let Err(error) = caller.identity().check_may_call(method).and_then(|()| core.levels.check(method)) {
-        return wire::refused(&error.into()).into();
-    }
-    let place = match core.places.calls.take(&caller).and_then(|place| check_memory(&caller, method, 0).map(|()| place))
-    {
+    let place = match answer::admit(&core, &caller, method) {
         Ok(place) => place,
-        Err(error) => {
-            core.admission.refused.add(1);
-            return wire::refused(&error.into()).into();
-        }
+        Err(error) => return wire::refused(&error.into()).into(),
     };
     let messages = if method.kind == Kind::Session { Messages::Many } else { Messages::One };
     let body = inflate(&parts.headers, body, messages, &caller.footprint);
     wire::join_tracestate(&mut parts.headers);
-    match method.kind {
-        Kind::Session => return session::connect(&core, Some(authority.clone()), caller, &parts.headers, body).into(),
+    let response = match method.kind {
+        Kind::Session => Ok(session::connect(&core, Some(authority.clone()), caller, &parts.headers, body)),
         Kind::Stream => return stream::open(&core, caller, method, &parts.headers, body),
         Kind::Call | Kind::CallStream | Kind::ServiceWatch | Kind::PoolStream => {
             return crate::calls::open(&core, caller, method, parts.headers, body);
         }
-        _ => {}
-    }
-    let path = method.path;
-    let is_measured = !crate::metering::is_meter(&caller);
-    let span = if is_measured { trace::gateway_call_span(path, &parts.headers) } else { tracing::Span::none() };
-    trace::inject(&span, &mut parts.headers);
-    let call = Call::new(&core, &caller, path, &parts.headers);
-    let began = core.clock.monotonic();
-    let answer = answer(authority, &call, method, body, place).instrument(span.clone()).await;
-    let code = answer.as_ref().map_or_else(|status| status.code() as i32, |_| 0);
-    trace::ended(&span, code);
-    if is_measured {
-        core.instruments.record_finished_call(path, code, core.clock.monotonic().saturating_sub(began));
-    }
-    answer.unwrap_or_else(|status| wire::refused(&status)).into()
-}
-
-/// Refuses a call that asks for data while its caller would hold more than its share of the memory with `more`.
-fn check_memory(caller: &Caller, method: &Method, more: usize) -> Result<(), ApiError> {
-    let asks_for_data = matches!(
-        method.kind,
-        Kind::Read | Kind::Receive | Kind::Session | Kind::Stream | Kind::Call | Kind::CallStream | Kind::PoolStream
-    );
-    if !asks_for_data || caller.is_continuation || caller.claims.rooms == AccessibleRooms::System {
-        return Ok(());
-    }
-    caller.footprint.check(more).map_err(ApiError::memory_used)
-}
-
-async fn answer(
-    authority: &Authority,
-    call: &Call<'_>,
-    method: &Method,
-    body: Body,
-    place: Held,
-) -> Result<Response<Body>, Status> {
-    // Fail the call if the credential expires or is revoked before the body has arrived. The credential was verified
-    // when the headers arrived, and a client can delay the body indefinitely.
-    let end_of_access = async {
-        tokio::time::sleep(LATE_BODY).await;
-        call.caller.wait_for_end_of_access().await
+        Kind::Bundle => Box::pin(client_bundles::open(&core, authority, caller, parts.headers, body)).await,
+        _ => {
+            let call = Call::new(&core, &caller, method.path, &parts.headers);
+            let request = answer::read_request(&caller, body, MAX_UNARY_BYTES);
+            answer::answer(authority, call, method, &parts.headers, place, request).await.map(wire::answered)
+        }
     };
-    let request = tokio::select! {
-        biased;
-        request = collect(body, MAX_UNARY_BYTES, &call.caller.footprint) => request?,
-        error = end_of_access => return Err(error.into()),
-    };
-    let _place = if may_wait(method, request.single()) {
-        drop(place);
-        call.core.places.waiting_calls.take(call.caller).inspect_err(|_| call.core.admission.refused.add(1))?
-    } else {
-        place
-    };
-    let answer = std::pin::pin!(async {
-        let response = dispatch(authority, call, method, request.clone()).await?;
-        // Many reads pass the first check together. They have no effect, so their answers can still be refused.
-        let bytes = http_body::Body::size_hint(response.body()).lower() as usize;
-        if method.kind == Kind::Read && bytes >= LARGE_ANSWER_BYTES {
-            check_memory(call.caller, method, bytes)?;
-        }
-        Ok(response)
-    });
-    call.core.metering.unary(call.caller, method, &request, answer).await
-}
-
-async fn dispatch(
-    authority: &Authority,
-    call: &Call<'_>,
-    method: &Method,
-    request: Run,
-) -> Result<Response<Body>, Status> {
-    if let Some(file_method) = FileMethod::of(method) {
-        return Box::pin(file_method.answer(authority, call, request)).await;
-    }
-    match method.kind {
-        Kind::Write if method.name == "CreateRoomKey" => Box::pin(authority.create_room_key(call, request)).await,
-        Kind::Read if method.name == "ListRoomKeys" => Box::pin(authority.list_room_keys(call, request)).await,
-        Kind::Read | Kind::Ephemeral | Kind::Write => Ok(call.forward_to_room(request, method).await?.into_response()),
-        // A receive call may wait a long time for items. End the call if the caller's credential is revoked in the
-        // meantime.
-        Kind::Receive => tokio::select! {
-            biased;
-            answer = call.forward_to_room(request, method) => Ok(answer?.into_response()),
-            error = call.caller.wait_for_revocation() => Err(error.into()),
-        },
-        Kind::Project => Ok(wire::answered(Box::pin(projects::answer(authority, call, method, request)).await?)),
-        Kind::Service if method.name == "SignSignalUrl" => {
-            Ok(wire::answered(framed(&Box::pin(authority.sign_signal_url(call, request)).await?)))
-        }
-        Kind::Service => Ok(wire::answered(crate::services::answer(call, method, request).await?)),
-        Kind::Shard => Ok(crate::services::forward_to_shard(call, request).await?.into_response()),
-        Kind::ReadAllShards => {
-            let page = list_rooms(call, request).await?;
-            Ok(wire::answered(framed(&page)))
-        }
-        Kind::Pool => {
-            let survey = Box::pin(crate::worker_pools::survey(call, request));
-            Ok(wire::answered(framed(&crate::room_lives::guard(call, method, survey).await?)))
-        }
-        Kind::Limits => Ok(wire::answered(framed(&limits::told()))),
-        Kind::Session
-        | Kind::Stream
-        | Kind::Call
-        | Kind::CallStream
-        | Kind::ServiceWatch
-        | Kind::PoolStream
-        | Kind::Unspecified => Err(ApiError::unimplemented("a stream as a unary call").into()),
-    }
+    response.unwrap_or_else(|status| wire::refused(&status)).into()
 }
 
 /// Returns the problem details (RFC 9457) for a path that nothing serves.

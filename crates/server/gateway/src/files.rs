@@ -11,14 +11,11 @@ mod upload;
 use bytes::Bytes;
 use conclave_proto::methods::{Call as _, Method};
 use conclave_proto::v1::{FinishUploadRequest, PutFileRequest};
-use http::Response;
 use tonic::Status;
-use tonic::body::Body;
 
 use crate::auth::Authority;
 use crate::frames::{PREFIX_BYTES, Run, framed};
 use crate::unary::{Call, malformed};
-use crate::wire;
 pub use objects::FileObjects;
 
 /// A method for which the gateway does more than forward the request.
@@ -45,24 +42,24 @@ impl FileMethod {
         }
     }
 
-    pub async fn answer(self, authority: &Authority, call: &Call<'_>, request: Run) -> Result<Response<Body>, Status> {
+    pub async fn answer(self, authority: &Authority, call: &Call<'_>, request: Run) -> Result<Bytes, Status> {
         let objects = authority.file_objects.as_ref();
         links::check_size(self, call, &request)?;
         match self {
             FileMethod::PutFile => {
-                Ok(links::store(authority, call, request, &PutFileRequest::METHOD).await?.into_response())
+                Ok(links::store(authority, call, request, &PutFileRequest::METHOD).await?.into_bytes())
             }
             FileMethod::FinishUpload => {
-                Ok(links::store(authority, call, request, &FinishUploadRequest::METHOD).await?.into_response())
+                Ok(links::store(authority, call, request, &FinishUploadRequest::METHOD).await?.into_bytes())
             }
-            FileMethod::CreateUpload => Ok(upload::create(objects, call, request).await?.into_response()),
-            FileMethod::UploadPart => Ok(upload::part(objects, call, request).await?.into_response()),
+            FileMethod::CreateUpload => Ok(upload::create(objects, call, request).await?.into_bytes()),
+            FileMethod::UploadPart => Ok(upload::part(objects, call, request).await?.into_bytes()),
             FileMethod::ReadFile => download::read(objects, call, request).await,
             FileMethod::SignFileUrl => {
                 let url = authority.sign_file_url(&call.caller.identity(), &decode(&request.into_bytes())?).await?;
                 // The link belongs to the room that had the name just now, so the caller is checked afterwards.
                 crate::room_lives::check(call.core, call.caller).await?;
-                Ok(wire::answered(framed(&url)))
+                Ok(framed(&url))
             }
         }
     }

@@ -13,9 +13,11 @@
 //! Other protocols are served by services that other crates [mount](Gateway::mount) on the gateway.
 
 mod admission;
+mod answer;
 mod auth;
 mod bundles;
 mod calls;
+mod client_bundles;
 mod clock_offset;
 mod collect;
 mod core;

@@ -10,16 +10,12 @@ use conclave_proto::envelope::{ClientEnvelope, peek_resource_name};
 use conclave_proto::methods::Method;
 use conclave_proto::status::{ApiError, reason_of};
 use conclave_proto::v1::{ErrorReason, Hello, ServerFrame, server_frame};
-use http::Response;
-use http_body_util::BodyExt;
 use prost::Message;
 use tokio::time::{Instant, sleep, sleep_until};
-use tonic::body::Body;
 use tonic::{Code, Status};
 
 use crate::auth::Caller;
 use crate::frames::{PREFIX_BYTES, Run, framed};
-use crate::wire;
 
 const CONNECT: &str = "Connect";
 /// Number of seconds for which a resumed session waits for its quota. Its previous stream may still be counted.
@@ -70,23 +66,18 @@ impl Metering {
         caller: &Caller,
         method: &Method,
         request: &Run,
-        answer: impl Future<Output = Result<Response<Body>, Status>>,
-    ) -> Result<Response<Body>, Status> {
+        answer: impl Future<Output = Result<Bytes, Status>>,
+    ) -> Result<Bytes, Status> {
         let account = self.account(caller, resource_of(request.single()));
         let is_change = account.admit(method, request.single()).await?;
         match answer.await {
-            Ok(response) if is_change => {
-                let message = response.into_body().collect().await?.to_bytes();
+            Ok(message) => {
                 account.sent(message.len());
-                account.finish(Ok(message.get(PREFIX_BYTES..).unwrap_or_default())).await;
-                Ok(wire::answered(message))
+                if is_change {
+                    account.finish(Ok(message.get(PREFIX_BYTES..).unwrap_or_default())).await;
+                }
+                Ok(message)
             }
-            Ok(response) => Ok(response.map(|body| {
-                Body::new(body.map_frame(move |frame| {
-                    account.sent(frame.data_ref().map_or(0, Bytes::len));
-                    frame
-                }))
-            })),
             Err(status) => {
                 note_failure(&*account, method.name, resource_of(request.single()), &status);
                 if is_change {

@@ -232,7 +232,14 @@ impl<'a> StreamCall<'a> {
     /// Tells the shard's leader that the queue consumer of this stream has disconnected.
     async fn report_disconnect(&self, caller: &Caller) {
         let StreamCall { core, onward, shard, request, .. } = self;
-        let call = unary::Call { core, caller, path: REPORT_DISCONNECT, onward: (*onward).clone(), deadline: None };
+        let call = unary::Call {
+            core,
+            caller,
+            path: REPORT_DISCONNECT,
+            onward: (*onward).clone(),
+            deadline: None,
+            is_bundled: false,
+        };
         if let Err(status) = call.forward_read_to_shard(*shard, prefixed(request)).await {
             tracing::debug!(code = ?status.code(), "disconnect of a consumer not reported; a crash will not count as an attempt");
         }

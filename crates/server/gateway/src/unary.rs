@@ -12,14 +12,11 @@ use conclave_proto::status::{ApiError, reason_of};
 use conclave_proto::v1::ErrorReason;
 use conclave_types::{RoomName, ShardId};
 use http::HeaderMap;
-use http_body_util::{BodyExt, Full};
 use prost::encoding::{DecodeContext, WireType, decode_key, skip_field};
-use tonic::body::Body;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 use tower::retry::budget::Budget;
 
-use crate::admission::may_wait;
 use crate::auth::Caller;
 use crate::bundles::Write;
 use crate::core::Core;
@@ -57,27 +54,19 @@ pub struct Call<'a> {
     pub onward: Onward,
     /// The caller's deadline, on the monotonic clock.
     pub deadline: Option<Duration>,
+    /// True if the call has come in a client's bundle.
+    pub is_bundled: bool,
 }
 
-/// A host's complete, unmodified response.
+/// A host's complete, unmodified response message.
 #[derive(Debug)]
 pub struct Answer {
-    head: HeaderMap,
     data: Bytes,
-    trailers: Option<HeaderMap>,
 }
 
 impl Answer {
-    fn of_message(data: Bytes) -> Answer {
-        let head = wire::response(Body::empty()).into_parts().0.headers;
-        Answer { head, data, trailers: Some(wire::trailers(&Status::ok(""))) }
-    }
-
-    pub fn into_response(self) -> http::Response<Body> {
-        let body = Full::new(self.data).with_trailers(async move { self.trailers.map(Ok) });
-        let mut response = http::Response::new(Body::new(body));
-        *response.headers_mut() = self.head;
-        response
+    pub fn into_bytes(self) -> Bytes {
+        self.data
     }
 
     /// Returns the response message with its gRPC prefix.
@@ -94,7 +83,7 @@ impl Answer {
 impl<'a> Call<'a> {
     pub fn new(core: &'a Core, caller: &'a Caller, path: &'static str, headers: &HeaderMap) -> Self {
         let deadline = wire::timeout(headers).map(|timeout| core.clock.monotonic() + timeout);
-        Call { core, caller, path, onward: caller.onward(headers), deadline }
+        Call { core, caller, path, onward: caller.onward(headers), deadline, is_bundled: false }
     }
 
     /// Forwards a request to the shard of the room that the request names. `request` is one message with its gRPC
@@ -108,7 +97,7 @@ impl<'a> Call<'a> {
             && !method.at_most_once_field.is_some_and(|field| is_bool_field_true(message, field));
         let repeat = if is_known { Repeat::Idempotent } else { Repeat::NonIdempotent };
         let shard = shard_of(self.core, self.caller, &room).await?;
-        let turn = if may_wait(method, message) { Turn::StartOnly(&room) } else { Turn::UntilAnswer(Some(&room)) };
+        let turn = if method.may_wait(message) { Turn::StartOnly(&room) } else { Turn::UntilAnswer(Some(&room)) };
         let answer = self.forward_with_retries(shard, request.into_bytes(), repeat, is_write, turn).await;
         answer.map_err(|status| disable_unsafe_retry(status, repeat))
     }
@@ -237,10 +226,11 @@ impl<'a> Call<'a> {
     ) -> Result<Answer, Failed> {
         let is_write = Method::by_path(self.path).is_some_and(|method| method.kind == Kind::Write);
         let write = is_write.then(|| self.core.pool.host(&host.address)).flatten().map(Write::begin);
+        let write = if self.is_bundled { write.map(Write::with_its_company) } else { write };
         if let Some(write) = &write
             && let Some(answer) = write.send_in_bundle(self.path, || self.onward.claims_if_untraced(), &request).await
         {
-            return answer.map(Answer::of_message);
+            return answer.map(|data| Answer { data });
         }
         self.attempt_over(pool, host, request).await
     }
@@ -274,9 +264,7 @@ impl<'a> Call<'a> {
             }
         };
         match trailers.as_ref().or(Some(&head.headers)).and_then(wire::status_of) {
-            Some(status) if status.code() == Code::Ok => {
-                Ok(Answer { head: head.headers, data: joined(parts), trailers })
-            }
+            Some(status) if status.code() == Code::Ok => Ok(Answer { data: joined(parts) }),
             Some(status) => Err(Failed::ended(Some(status))),
             // A body that ends without a status means that the connection broke.
             None => Err(Failed::cut()),
@@ -354,7 +342,7 @@ fn has_request_id(message: &[u8], field: u32) -> bool {
     last(message, field).is_some_and(|(kind, value)| kind == WireType::LengthDelimited && value.len() > 1)
 }
 
-pub fn is_bool_field_true(message: &[u8], field: u32) -> bool {
+fn is_bool_field_true(message: &[u8], field: u32) -> bool {
     last(message, field).is_some_and(|(_, value)| value != [0])
 }
 

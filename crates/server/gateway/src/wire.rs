@@ -91,6 +91,11 @@ impl Onward {
         Onward { headers, signer }
     }
 
+    /// Makes the hosts' spans children of `span`, if that is sampled.
+    pub fn continue_trace(&mut self, span: &tracing::Span) {
+        conclave_telemetry::trace::inject(span, &mut self.headers);
+    }
+
     /// Returns the same headers with other claims.
     pub fn signed_by(&self, signer: ClaimsSigner) -> Self {
         Onward { headers: self.headers.clone(), signer }
@@ -204,7 +209,12 @@ const PARTS_WAITING: usize = 8;
 /// Creates a streaming body and its sender. Dropping the sender before the last part resets the stream, so the reader
 /// cannot mistake an aborted body for a complete one. Sending fails once the reader is dropped.
 pub fn written() -> (mpsc::Sender<Part>, Body) {
-    let (sender, parts) = mpsc::channel(PARTS_WAITING);
+    written_with_space(PARTS_WAITING)
+}
+
+/// Like [`written`], for a writer that must never wait, and sends at most this many parts.
+pub fn written_with_space(parts: usize) -> (mpsc::Sender<Part>, Body) {
+    let (sender, parts) = mpsc::channel(parts);
     (sender, Body::new(Written { parts, ended: false }))
 }
 

@@ -6,6 +6,8 @@ mod cluster;
 
 #[path = "gateway/bulk.rs"]
 mod bulk;
+#[path = "gateway/bundles.rs"]
+mod bundles;
 #[path = "gateway/compression.rs"]
 mod compression;
 #[path = "gateway/ends.rs"]

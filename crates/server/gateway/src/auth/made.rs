@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use conclave_access::{Identity, makers};
 use conclave_auth::{RoomKeyId, maker};
 use conclave_proto::methods::Call as _;
@@ -9,19 +10,16 @@ use conclave_proto::status::ApiError;
 use conclave_proto::time::ms_of_duration;
 use conclave_proto::v1::{CreateRoomKeyRequest, ErrorReason, ListRoomKeysRequest, ListRoomKeysResponse};
 use conclave_types::limits::DEFAULT_INVITE_TTL_MS;
-use http::Response;
 use prost::Message;
 use tonic::Status;
-use tonic::body::Body;
 
 use super::{Authority, room_keys};
 use crate::frames::{Run, framed};
 use crate::unary::Call;
-use crate::wire;
 
 impl Authority {
     /// Forwards `CreateRoomKey` with claims that name the key's makers.
-    pub async fn create_room_key(&self, call: &Call<'_>, request: Run) -> Result<Response<Body>, Status> {
+    pub async fn create_room_key(&self, call: &Call<'_>, request: Run) -> Result<Bytes, Status> {
         let (table, now) = (self.table()?, self.core.clock.wall());
         let mut identity = Arc::unwrap_or_clone(call.caller.identity());
         // The host refuses a malformed request, and a caller without the scope.
@@ -37,20 +35,20 @@ impl Authority {
         }
         let onward = call.onward.signed_by(self.caller(identity.into(), &table)?.signer());
         let call = Call { onward, ..*call };
-        Ok(call.forward_to_room(request, &CreateRoomKeyRequest::METHOD).await?.into_response())
+        Ok(call.forward_to_room(request, &CreateRoomKeyRequest::METHOD).await?.into_bytes())
     }
 
     /// Forwards `ListRoomKeys`, and marks the keys whose maker is revoked.
-    pub async fn list_room_keys(&self, call: &Call<'_>, request: Run) -> Result<Response<Body>, Status> {
+    pub async fn list_room_keys(&self, call: &Call<'_>, request: Run) -> Result<Bytes, Status> {
         let answer = call.forward_to_room(request, &ListRoomKeysRequest::METHOD).await?;
-        let Ok(mut page) = ListRoomKeysResponse::decode(answer.message()) else { return Ok(answer.into_response()) };
+        let Ok(mut page) = ListRoomKeysResponse::decode(answer.message()) else { return Ok(answer.into_bytes()) };
         let table = self.table()?;
         for key in &mut page.room_keys {
             key.ended =
                 makers::is_ended(table.access.of(call.caller.project()), &key.makers, key.name.split('/').nth(1));
         }
         let has_changed = page.room_keys.iter().any(|key| key.ended);
-        Ok(if has_changed { wire::answered(framed(&page)) } else { answer.into_response() })
+        Ok(if has_changed { framed(&page) } else { answer.into_bytes() })
     }
 
     /// Builds the identity for [`EdgeGrant::Made`](conclave_auth::EdgeGrant::Made). The refusal is `CONDITION_FAILED`,

@@ -77,7 +77,9 @@ async fn stream_to_a_silent_host_ends_when_its_callers_have_gone() {
     let host = Pool::new(Default::default()).host(&listener.local_addr().unwrap().to_string().into()).unwrap();
     let (queue, writes) = mpsc::channel(1);
     let (waiter, answer) = oneshot::channel();
-    queue.try_send(Waiting { path: "/write", claims: 0.into(), request: Bytes::new(), waiter }).unwrap();
+    queue
+        .try_send(Waiting { path: "/write", claims: 0.into(), request: Bytes::new(), has_company: false, waiter })
+        .unwrap();
     let stream = tokio::spawn(run_stream(host, Unsent { first: None, writes }));
     queue.closed().await;
     assert!(!stream.is_finished());

@@ -2,27 +2,25 @@
 
 use std::ops::Range;
 
+use bytes::Bytes;
 use conclave_proto::methods::Call as _;
 use conclave_proto::v1::{ReadFileRequest, ReadFileResponse, StoredPart};
 use conclave_types::file::DEFAULT_READ_BYTES;
 use futures::future::try_join_all;
-use http::Response;
 use tonic::Status;
-use tonic::body::Body;
 
 use super::decode;
 use super::objects::{FileObjects, STORE, not_configured};
 use crate::frames::{Run, framed};
 use crate::unary::{Call, joined};
-use crate::wire;
 
-pub async fn read(objects: Option<&FileObjects>, call: &Call<'_>, request: Run) -> Result<Response<Body>, Status> {
+pub async fn read(objects: Option<&FileObjects>, call: &Call<'_>, request: Run) -> Result<Bytes, Status> {
     let ReadFileRequest { offset, length, .. } = decode::<ReadFileRequest>(request.bytes())?;
     let answer = call.forward_to_room(request, &ReadFileRequest::METHOD).await?;
     let mut response: ReadFileResponse = decode(answer.bytes())?;
     let parts = std::mem::take(&mut response.stored);
     if parts.is_empty() {
-        return Ok(answer.into_response());
+        return Ok(answer.into_bytes());
     }
     let location = response.file.as_ref().and_then(|file| file.object.clone()).unwrap_or_default();
     let objects = objects.filter(|_| location.store == STORE).ok_or_else(not_configured)?;
@@ -34,7 +32,7 @@ pub async fn read(objects: Option<&FileObjects>, call: &Call<'_>, request: Run) 
         reads.extend(overlap(part, &wanted).map(|range| objects.get_part(&location.prefix, part, range)));
     }
     response.data = joined(try_join_all(reads).await?);
-    Ok(wire::answered(framed(&response)))
+    Ok(framed(&response))
 }
 
 /// Returns the bytes of `part`, counted from its start, that lie in a range of the file.

@@ -48,7 +48,7 @@ pub async fn part(objects: Option<&FileObjects>, call: &Call<'_>, request: Run) 
     let task = call.core.leaving.spawn(async move {
         let _permit = permit;
         let path = UploadPartRequest::METHOD.path;
-        let call = Call { core: &objects.core, caller: &caller, path, onward, deadline: None };
+        let call = Call { core: &objects.core, caller: &caller, path, onward, deadline: None, is_bundled: false };
         store_part(&objects, &call, &prefix, part).await
     });
     task.await.map_err(|_| ApiError::outcome_unknown())?

@@ -35,6 +35,9 @@ pub(super) fn calls() -> Vec<Limit> {
         limit("one unary request", "MAX_UNARY_BYTES", to(bytes(MAX_UNARY_BYTES as u64)))
             .by("gateway, host")
             .with_reporting_api_field("Welcome.limits.max_request_bytes"),
+        limit("calls in a bundle", "MAX_BUNDLED_CALLS", to(count(MAX_BUNDLED_CALLS as u64))).by("gateway"),
+        limit("one request in a bundle", "MAX_BUNDLED_REQUEST_BYTES", to(bytes(MAX_BUNDLED_REQUEST_BYTES as u64)))
+            .by("gateway"),
         limit("a `request_id`", "MAX_REQUEST_ID_BYTES", to(bytes(MAX_REQUEST_ID_BYTES as u64))),
         limit("how long a request's result is stored", "REQUEST_ID_EXPIRY_MS", time(REQUEST_ID_EXPIRY_MS))
             .then("the same id counts as a new request"),
