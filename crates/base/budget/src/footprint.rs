@@ -26,7 +26,7 @@ use tokio::task::futures::TaskLocalFuture;
 use tokio::time::{Instant, sleep};
 
 use crate::memory::Memory;
-use crate::{Budget, Exceeded, Held, Share};
+use crate::{Budget, Exceeded, Held, Share, SharedConnection};
 
 /// A footprint counts in whole units of this size. Small calls and events thus touch no counter that threads share.
 const UNIT_BYTES: usize = 4 << 10;
@@ -61,6 +61,7 @@ struct State {
     is_assigned: bool,
     has_connection: bool,
     connection: Option<Held>,
+    shared_connection: Option<SharedConnection>,
     bytes: usize,
     /// The part of `bytes` that only the client can free, and the time of its last change.
     waiting_bytes: usize,
@@ -115,6 +116,8 @@ impl Footprint {
         if !std::mem::replace(&mut state.is_assigned, true) {
             let counted = state.held.take().map_or(0, |held| held.amount());
             state.held = Some(self.0.memory.budget().share(project, participant).charge(counted));
+            // A refusal closes the connection, also if the request's protocol does not report it.
+            let _ = self.count_shared_connection(&state, project, participant);
         }
     }
 
@@ -123,12 +126,17 @@ impl Footprint {
         self.0.state.lock().has_connection = true;
     }
 
-    /// Counts such a connection `weight` times against a participant's share, until the request has ended. Does
-    /// nothing while the caller is unknown, or if it counts that much already.
+    /// Marks a request that has come over HTTP/2.
+    pub fn note_shared_connection(&self, connection: SharedConnection) {
+        self.0.state.lock().shared_connection = Some(connection);
+    }
+
+    /// Counts the request's own connection `weight` times against a participant's share, until the request has ended,
+    /// or else its shared one. Does nothing while the caller is unknown, or if the connection counts that much already.
     pub fn count_connection(&self, project: &str, participant: &str, weight: usize) -> Result<(), Exceeded> {
         let mut state = self.0.state.lock();
         if !state.has_connection || project == NO_PROJECT {
-            return Ok(());
+            return self.count_shared_connection(&state, project, participant);
         }
         let share = || self.0.memory.connections().share(project, participant).charge(0);
         let held = state.connection.get_or_insert_with(share);
@@ -205,6 +213,11 @@ impl Footprint {
     fn in_task(memory: Memory, address: Option<IpAddr>, task: Option<AbortHandle>) -> Footprint {
         let (socket, is_cut) = (AtomicWaker::new(), AtomicBool::new(false));
         Footprint(Arc::new(Shared { memory, address, task, socket, is_cut, state: Mutex::default() }))
+    }
+
+    fn count_shared_connection(&self, state: &State, project: &str, participant: &str) -> Result<(), Exceeded> {
+        let connection = state.shared_connection.as_ref().filter(|_| project != NO_PROJECT);
+        connection.map_or(Ok(()), |connection| connection.count(self.0.memory.connections(), project, participant))
     }
 
     fn with_share<T>(&self, read: impl FnOnce(&Share) -> T) -> T {

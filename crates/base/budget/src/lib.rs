@@ -17,6 +17,7 @@
 //! A gateway's [`Memory`] is such a budget, in which each request has a [`Footprint`]. This crate must not know what a
 //! request does.
 
+mod connection;
 mod footprint;
 mod memory;
 #[cfg(test)]
@@ -31,6 +32,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+pub use connection::SharedConnection;
 pub use footprint::{Charge, Footprint, cuttable};
 pub use memory::{Memory, STALLED_AFTER};
 pub use turns::{Turn, Turns};

@@ -24,7 +24,7 @@ pub fn default_gateway_bytes(roles: usize) -> usize {
     default_budget_bytes(roles).min(container_limit_bytes().map_or(MAX_UNLIMITED_GATEWAY_BYTES, |_| usize::MAX))
 }
 
-/// Returns how many HTTP/1 requests and WebSockets a gateway takes. Without any limit of memory, other counts apply.
+/// Returns how many connections a gateway takes. Without any limit of memory, other counts apply.
 pub fn gateway_connections(configured_bytes: Option<usize>) -> usize {
     let bytes = configured_bytes.or_else(|| container_limit_bytes().map(|_| default_budget_bytes(1)));
     bytes.map_or(usize::MAX, |bytes| bytes / BUDGET_BYTES_PER_CONNECTION)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use conclave_budget::Footprint;
+use conclave_budget::{Footprint, SharedConnection};
 use conclave_network::Peer;
 use conclave_proto::methods::{Kind, Method};
 use conclave_proto::status::ApiError;
@@ -97,12 +97,15 @@ impl Service<Request<Body>> for Entrance {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: Request<Body>) -> Handled {
+    fn call(&mut self, mut request: Request<Body>) -> Handled {
         let peer = Peer::current();
         let footprint = Footprint::new(&self.core.memory, peer.forwarded_for.or(peer.address));
         if let Some(OwnConnection { buffer_bytes }) = request.extensions().get() {
             footprint.note_own_connection();
             footprint.kept().of(*buffer_bytes).keep_until_end();
+        }
+        if let Some(connection) = request.extensions_mut().remove::<SharedConnection>() {
+            footprint.note_shared_connection(connection);
         }
         let answer = footprint.clone().enter(|| self.route(request));
         Box::pin(footprint.clone().scope(answer).map_ok(|response| count_response(response, footprint)))

@@ -31,7 +31,8 @@ pub struct GatewayOptions {
     pub max_stream_idle: Duration,
     /// Memory for the requests, the waiting output and the caches of all protocols. Default 256 MiB.
     pub memory_bytes: usize,
-    /// Maximum number of HTTP/1 requests and WebSockets of all projects together. By default, only other limits apply.
+    /// Maximum number of HTTP/1 requests and WebSockets of all projects together, of which an HTTP/2 connection takes
+    /// two. By default, only other limits apply.
     pub max_connections: usize,
     /// Time that a WebSocket may stay open without a valid token. A web page may open the socket long before it opens a
     /// document, and may first have to fetch the token from another server. Default 60 s, as in the Hocuspocus server.

@@ -3,6 +3,7 @@
 
 mod lenient;
 mod request_lines;
+mod uncounted;
 mod unread;
 
 use std::convert::Infallible;
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use conclave_budget::cuttable;
+use conclave_budget::{SharedConnection, cuttable};
 use conclave_network::{HTTP2_FRAME_BYTES, Incoming, Peer};
 use futures::{StreamExt, TryFutureExt};
 use http::header::{CONNECTION, USER_AGENT};
@@ -25,6 +26,7 @@ use tonic::body::Body;
 use tower::{Service, ServiceExt};
 
 use self::lenient::LenientQueries;
+use self::uncounted::Account;
 pub use self::unread::discard;
 use self::unread::discard_if_unread;
 use crate::pool::STREAM_WINDOW_BYTES;
@@ -62,7 +64,8 @@ pub struct OwnConnection {
 /// Serves until `cancel` fires, then stops accepting and waits for the open connections to end. `max_age` is called
 /// once per connection, and returns how long that connection may stay open; see
 /// [`GatewayOptions::max_connection_age`](crate::GatewayOptions::max_connection_age). Beyond `max_kept` connections,
-/// those of HTTP/1 are closed after their answer, because no project's share pays for an idle one.
+/// those of HTTP/1 are closed after their answer, because no project's share pays for an idle one. For those of HTTP/2,
+/// see [`uncounted`].
 pub async fn serve<S>(
     service: S,
     mut incoming: Incoming,
@@ -98,7 +101,10 @@ pub async fn serve<S>(
         let noted = handles_goaway.clone();
         let address = connection.peer_address();
         let (service, open) = (service.clone(), connections.clone());
+        let account = Account::default();
+        let charged = account.clone();
         let service = tower::service_fn(move |mut request: Request<hyper::body::Incoming>| {
+            charged.note_request(&mut request);
             if is_from_official_grpc_library(request.headers()) {
                 noted.store(true, Ordering::Relaxed);
             }
@@ -123,18 +129,22 @@ pub async fn serve<S>(
         // Box the connection to keep the task small. Otherwise each nested future would reserve space for its own copy
         // of the connection.
         let mut served = Box::pin(served.into_owned());
-        let closing = closing.clone();
+        let (closing, open) = (closing.clone(), connections.clone());
         let max_age = max_age();
         connections.spawn(cuttable(async move {
             let served = async {
-                tokio::select! {
+                let is_unwanted = tokio::select! {
                     served = served.as_mut() => return served,
-                    () = closing.cancelled() => {}
-                    () = wait_until_goaway_is_due(max_age, &handles_goaway) => {}
-                }
+                    () = closing.cancelled() => false,
+                    () = wait_until_goaway_is_due(max_age, &handles_goaway) => false,
+                    () = account.wait_until_unwanted(|| open.len() > max_kept / SharedConnection::WEIGHT) => true,
+                };
                 // Sends GOAWAY and serves the open streams to their end.
                 served.as_mut().graceful_shutdown();
-                served.await
+                tokio::select! {
+                    served = served => served,
+                    () = account.wait_for_last_answers(), if is_unwanted => Ok(()),
+                }
             };
             tokio::select! {
                 served = served => if let Err(error) = served {
@@ -236,7 +246,7 @@ mod tests {
     const MAX_AGE: Duration = Duration::from_secs(60);
 
     /// Serves one connection; calls are answered after [`ANSWERED_AFTER`].
-    fn serving(connection: DuplexStream) -> JoinHandle<()> {
+    fn serving(connection: DuplexStream, max_kept: usize) -> JoinHandle<()> {
         let connection: std::io::Result<Box<dyn Connection>> = Ok(Box::new(connection));
         let connections = futures::stream::once(async { connection }).chain(futures::stream::pending());
         let service = tower::service_fn(async |_: Request<Body>| {
@@ -244,7 +254,7 @@ mod tests {
             Ok(Response::new(Body::empty()))
         });
         let incoming = Incoming::Other(connections.boxed());
-        tokio::spawn(serve(service, incoming, || MAX_AGE, MAX_IDLE, 1, CancellationToken::new()))
+        tokio::spawn(serve(service, incoming, || MAX_AGE, MAX_IDLE, max_kept, CancellationToken::new()))
     }
 
     #[tokio::test(start_paused = true)]
@@ -252,7 +262,7 @@ mod tests {
         let post = |bytes: usize| format!("POST / HTTP/1.1\r\nhost: a\r\ncontent-length: {bytes}\r\n\r\n");
         for (bytes, is_closed) in [(0, false), (GROWN_BUFFER_BYTES, true)] {
             let (near, mut far) = duplex(2 * GROWN_BUFFER_BYTES);
-            let _serving = serving(near);
+            let _serving = serving(near, 1);
             far.write_all((post(bytes) + &" ".repeat(bytes)).as_bytes()).await.unwrap();
             let mut answer = String::new();
             far.read_to_string(&mut answer).await.unwrap();
@@ -260,10 +270,16 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn http2_connection_without_a_call_is_closed_while_many_are_open() {
+        let preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+        assert_eq!(connection_lifetime_after_sending_text(preface, 1).await.as_secs(), 6);
+    }
+
     /// Sends `said` on a new connection and returns how long the connection stays open.
-    async fn connection_lifetime_after_sending_text(said: &str) -> Duration {
+    async fn connection_lifetime_after_sending_text(said: &str, max_kept: usize) -> Duration {
         let (near, mut far) = duplex(1 << 10);
-        let serving = serving(near);
+        let serving = serving(near, max_kept);
         let began = Instant::now();
         far.write_all(said.as_bytes()).await.unwrap();
         // If the server never closes the connection, this timeout ends the wait.
@@ -275,7 +291,7 @@ mod tests {
     /// Makes one call with this user agent and returns the time until the connection is closed.
     async fn measure_time_until_connection_closes(agent: &str) -> Duration {
         let (near, far) = duplex(64 << 10);
-        let serving = serving(near);
+        let serving = serving(near, usize::MAX);
         let began = Instant::now();
         let (mut calls, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(far)).await.unwrap();
         let connection = tokio::spawn(connection);
@@ -336,7 +352,8 @@ mod tests {
             ("GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n", ANSWERED_AFTER),
         ];
         for (said, expected) in rows {
-            assert_eq!(connection_lifetime_after_sending_text(said).await.as_secs(), expected.as_secs(), "{said:?}");
+            let lifetime = connection_lifetime_after_sending_text(said, usize::MAX).await;
+            assert_eq!(lifetime.as_secs(), expected.as_secs(), "{said:?}");
         }
     }
 }

@@ -10,6 +10,8 @@ mod bulk;
 mod bundles;
 #[path = "gateway/compression.rs"]
 mod compression;
+#[path = "gateway/connections.rs"]
+mod connections;
 #[path = "gateway/ends.rs"]
 mod ends;
 #[path = "gateway/front.rs"]

@@ -10,8 +10,12 @@ const GATEWAY: Section = Section {
     notes: &[
         "The first four are limits for one participant, to which others may add 60%.",
         "The memory of a gateway is [`gateway.memory_mib`](options.md). If that is set, or its container has a limit, it \
-         takes one HTTP/1 request or WebSocket for each 24 KiB of it, and a MeshAgent socket counts as three.",
+         takes one HTTP/1 request or WebSocket for each 24 KiB of it, an HTTP/2 connection counts as two, and a \
+         MeshAgent socket as three.",
+        "An HTTP/2 connection counts for its first caller until it closes. While they are all taken, one without a \
+         call is closed after 5 s.",
         "Beyond its [share](tenants.md#shares) of these, a caller gets `OVERLOADED`.",
+        "Arriving mail has the share of one project in that memory, and gets the reply 452 beyond it.",
     ],
     crates: &[
         (
