@@ -31,6 +31,9 @@ pub struct Load {
     pub clients: usize,
     /// True if each write carries an id by which a retry would be recognised. Applies only to Conclave.
     pub has_ids: bool,
+    /// True if the clients are tasks of one program with the Rust client, which bundles their calls. Otherwise each call
+    /// is a request of its own, as with stock gRPC.
+    pub bundles: bool,
     /// The ratio of the rates that Conclave should reach.
     pub target: f64,
 }
@@ -38,20 +41,32 @@ pub struct Load {
 impl Load {
     /// Returns a load in which no two clients share a room.
     pub const fn spread(target: f64) -> Load {
-        Load { rooms: ROOMS, clients: 250, has_ids: false, target }
+        Load { rooms: ROOMS, clients: 250, has_ids: false, bundles: false, target }
     }
 
     pub const fn with_ids(self) -> Load {
         Load { has_ids: true, ..self }
     }
 
-    pub fn config(self) -> String {
-        let ids = if self.has_ids { "request ids," } else { "" };
-        format!("rooms={},clients={},{ids}default settings", self.rooms, self.clients)
+    pub const fn in_bundles(self, target: f64) -> Load {
+        Load { has_ids: true, bundles: true, target, ..self }
     }
 
+    pub fn config(self) -> String {
+        let ids = if self.has_ids { "request ids," } else { "" };
+        let bundles = if self.bundles { "bundles," } else { "" };
+        format!("rooms={},clients={},{ids}{bundles}default settings", self.rooms, self.clients)
+    }
+
+    /// Returns a client for each number.
     pub async fn connect(self, cluster: &Cluster, tenant: &Tenant) -> Result<Vec<Client>> {
-        let clients = try_join_all((0..CONNECTIONS).map(|_| cluster.connect(&tenant.key))).await?;
+        let connections = try_join_all((0..CONNECTIONS).map(|_| cluster.connect(&tenant.key))).await?;
+        // Only clones share their bundles.
+        let client = |number: usize| match self.bundles {
+            true => Ok(connections[0].clone()),
+            false => connections[number % CONNECTIONS].with_token(&tenant.key),
+        };
+        let clients = (0..self.clients).map(client).collect::<Result<Vec<_>, _>>()?;
         Ok(if self.has_ids { clients.into_iter().map(Client::with_request_ids).collect() } else { clients })
     }
 }
@@ -126,7 +141,7 @@ pub async fn round(load: Load, write: impl AsyncFn(usize, usize) -> Result<()>) 
 /// Compares sends to one queue in each room with publishes to as many subjects of one stream. That is the best case for
 /// NATS, in which each further stream would be another Raft group.
 pub async fn beside_nats() -> Result<Vec<Row>> {
-    let loads = [Load::spread(1.0), Load::spread(1.0).with_ids()];
+    let loads = [Load::spread(1.0), Load::spread(1.0).with_ids(), Load::spread(1.0).in_bundles(1.0)];
     let theirs = async || {
         let nats = Nats::start(Fsync::Always).await?;
         nats.stream("rooms").await?;
@@ -147,8 +162,7 @@ pub async fn beside_nats() -> Result<Vec<Row>> {
         let mut bodies = Bodies::of(Payload::Incompressible);
         let sends: Vec<_> =
             (0..ROOMS).map(|room| send_request_with_bodies(&format!("r{room}"), "jobs", 1, &mut bodies)).collect();
-        round(load, async |_, room| Ok(clients[room % CONNECTIONS].send_items(sends[room].clone()).await.map(drop)?))
-            .await
+        round(load, async |client, room| Ok(clients[client].send_items(sends[room].clone()).await.map(drop)?)).await
     };
     let nats = System::Nats(Fsync::Always);
     let peer = Peer { name: nats.name(), version: nats.version(), fsync: nats.fsync() };

@@ -15,7 +15,7 @@ use super::etcd::{self, Etcd};
 use super::work::next_value;
 use crate::rooms::{CONNECTIONS, Load, Peer, ROOMS, compare, round};
 
-const MANY_CLIENTS: Load = Load { rooms: ROOMS, clients: 256, has_ids: false, target: 1.3 };
+const MANY_CLIENTS: Load = Load { rooms: ROOMS, clients: 256, has_ids: false, bundles: false, target: 1.3 };
 const LOADS: [Load; 3] =
     [MANY_CLIENTS, Load { clients: 16, target: 1.0, ..MANY_CLIENTS }, Load { rooms: 1, target: 2.0, ..MANY_CLIENTS }];
 
@@ -31,6 +31,7 @@ pub async fn run() -> Result<Vec<Row>> {
             // etcd has no request ids, so one round stands against both of ours.
             tallies.extend(vec![round(load, &put).await?; 2]);
         }
+        tallies.push(tallies[0].clone());
         Ok(tallies)
     };
     let entries_per_put = RefCell::new(Vec::new());
@@ -41,7 +42,7 @@ pub async fn run() -> Result<Vec<Row>> {
             let name = format!("rooms/r{room}/state/k{client}");
             let put = PutEntryRequest { name, value: next_value(), ..Default::default() };
             puts.set(puts.get() + 1.0);
-            Ok(clients[client % CONNECTIONS].put_entry(put).await.map(drop)?)
+            Ok(clients[client].put_entry(put).await.map(drop)?)
         })
         .await?;
         let entries = count_log_entries(cluster).await? - entries_before;
@@ -49,7 +50,8 @@ pub async fn run() -> Result<Vec<Row>> {
         Ok(tally)
     };
     let peer = Peer { name: etcd::NAME, version: etcd::version()?, fsync: "majority" };
-    let loads = LOADS.map(|load| [load, load.with_ids()]).concat();
+    let mut loads = LOADS.map(|load| [load, load.with_ids()]).concat();
+    loads.push(MANY_CLIENTS.in_bundles(2.0));
     let mut rows = compare("put", peer, &loads, theirs, ours).await?;
     let most = entries_per_put.take().into_iter().fold(0.0, f64::max);
     let row = Row::new("put: log entries, worst round", &MANY_CLIENTS.config(), most, "entries/op");
