@@ -221,7 +221,8 @@ class Attempt:
                 await place.commit([(delivery, tx)])
             else:
                 size = sum(write.ByteSize() for write in tx.writes)
-                await place.commits.add((delivery, tx), len(tx.writes) or 1, size)
+                if not await place.commits.add((delivery, tx), len(tx.writes) or 1, size):
+                    raise errors.ConditionFailed("the delivery has ended", delivery="STALE")
         except errors.ConclaveError as error:
             if "delivery" in error.metadata or not is_refusal(error):
                 raise

@@ -76,15 +76,18 @@ class Connection:
             if result is not None:
                 raise result
 
-    async def call[R: Message](self, method: str, request: Any, response: type[R]) -> R:
-        """Makes a unary call. A write takes effect once, or fails with `OutcomeUnknown`."""
+    async def call[R: Message](self, method: str, request: Any, response: type[R], *, with_id: bool = True) -> R:
+        """Makes a unary call. A write takes effect once, or fails with `OutcomeUnknown`.
+
+        Without `with_id`, it is retried in the same way, so the method itself must recognise a repeated write.
+        """
         path, rules = _describe(method)
         is_read = rules.effect == _Rules.EFFECT_READ or rules.repeat == _Rules.REPEAT_SAFE or _is_query(request)
         has_id = hasattr(request, "request_id") and not getattr(request, "restarted", False)
         is_remembered = has_id and not getattr(request, "take", False)
         forgotten_at = time.monotonic() + MAX_RETRY_SECONDS
         data = request.SerializeToString()
-        if has_id and not request.request_id:
+        if has_id and with_id and not request.request_id:
             # Concatenated messages merge, so the caller's request stays unchanged.
             data += type(request)(request_id=os.urandom(16).hex()).SerializeToString()
         is_tool = rules.kind == _Rules.KIND_CALL

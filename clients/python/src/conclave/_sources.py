@@ -22,13 +22,15 @@ Held = tuple[str, v1.DeliveryId]
 class Place:
     """A queue in one life of its room."""
 
-    def __init__(self, raw: Raw, room: str, uid: str, queue: str, open_room: Callable[[], Room]) -> None:
+    def __init__(
+        self, raw: Raw, room: str, uid: str, queue: str, open_room: Callable[[], Room], *, is_pooled: bool = False
+    ) -> None:
         self.path = f"{room}/queues/{queue}"
         self.raw = raw
         self.uid = uid
         self.queue = queue
-        self.commit = functools.partial(_commit, raw, room, self.path)
-        self.commits: Batches[Finished, None] = Batches(self.commit, MAX_JOB_WRITES, MAX_COMMITS_IN_FLIGHT)
+        self.commit = functools.partial(_commit_in_pool if is_pooled else _commit, raw, room, self.path)
+        self.commits: Batches[Finished, bool] = Batches(self.commit, MAX_JOB_WRITES, MAX_COMMITS_IN_FLIGHT)
         self.running = 0
         self.opened: Room | None = None
         self._open_room = open_room
@@ -55,9 +57,19 @@ class Source(Protocol):
         """Called when no more job runs in the place."""
 
 
-async def _commit(raw: Raw, room: str, queue: str, jobs: list[Finished]) -> list[None]:
+async def _commit_in_pool(raw: Raw, room: str, queue: str, jobs: list[Finished]) -> list[bool]:
+    """Sends plain acks without a request id. Few of them share a request in a pool, and the queue knows repeats."""
+    if any(tx.writes or tx.conditions for _, tx in jobs):
+        return await _commit(raw, room, queue, jobs)
+    ack = v1.AckDeliveriesRequest(parent=queue, deliveries=[delivery for delivery, _ in jobs])
+    response = await raw._connection.call("QueueService.AckDeliveries", ack, v1.AckDeliveriesResponse, with_id=False)
+    return [result != response.RESULT_STALE for result in response.results]
+
+
+async def _commit(raw: Raw, room: str, queue: str, jobs: list[Finished]) -> list[bool]:
+    """Returns for each job whether its delivery is acknowledged."""
     ack = v1.AckDeliveriesRequest(parent=queue, deliveries=[delivery for delivery, _ in jobs])
     writes = [*(write for _, tx in jobs for write in tx.writes), v1.CommitWrite(ack_deliveries=ack)]
     conditions = [condition for _, tx in jobs for condition in tx.conditions]
     await raw.commit(v1.CommitRequest(parent=room, conditions=conditions, writes=writes))
-    return [None] * len(jobs)
+    return [True] * len(jobs)

@@ -90,7 +90,9 @@ class Pool[T = Any]:
         def place(of: v1.PoolDelivery) -> Place:
             if (found := places.get(of.room_uid)) is None:
                 open_room = functools.partial(self._open_room, of.room, of.room_id)
-                found = places[of.room_uid] = Place(self._raw, f"rooms/{of.room}", of.room_uid, self.name, open_room)
+                found = places[of.room_uid] = Place(
+                    self._raw, f"rooms/{of.room}", of.room_uid, self.name, open_room, is_pooled=True
+                )
             return found
 
         request = v1.ConsumePoolRequest(
