@@ -10,6 +10,8 @@ class ConclaveError(Exception):
     retry_after = 0.0
     #: True if the same request may succeed in a moment.
     is_transient = False
+    #: The gRPC status code, if there was a status.
+    _code = 0
     _resume_token = b""
     _is_hopeless = False
 

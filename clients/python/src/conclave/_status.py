@@ -23,6 +23,7 @@ def from_status(status: Status) -> errors.ConclaveError:
     kind = _CLASSES.get(info.reason, errors.ConclaveError) if info.domain == "conclave" else errors.Unreachable
     error = kind(status.message, **info.metadata)
     error.reason = info.reason
+    error._code = status.code
     error.retry_after = retry.retry_delay.ToMilliseconds() / 1000
     error.is_transient = status.code in _TRANSIENT_CODES or info.reason in _TRANSIENT_REASONS
     if info.reason.startswith("TOKEN_"):

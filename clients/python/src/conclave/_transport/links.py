@@ -7,6 +7,7 @@ from typing import Literal
 
 from conclave import _loops, _status, errors
 from conclave._transport.base import Metadata, Target, Transport
+from conclave._transport.bundles import Bundling
 
 #: Free, and answered for an operator even while most hosts are down.
 PROBE = "/conclave.v1.ProjectService/GetCaller"
@@ -77,10 +78,10 @@ def _new(kind: _Kind, target: Target) -> Transport:
     if kind == "web":
         from conclave._transport.web import Web
 
-        return Web(target)
+        return Bundling(Web(target))
     from conclave._transport.native import Native, NativeCalls
 
-    return NativeCalls(target) if _loops.RENEWALS.is_current() else Native(target)
+    return NativeCalls(target) if _loops.RENEWALS.is_current() else Bundling(Native(target))
 
 
 def _obstacle() -> str:

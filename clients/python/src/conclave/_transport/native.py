@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Iterator
+from collections.abc import AsyncGenerator, Iterator
 from contextlib import contextmanager
 from typing import Any
 
@@ -39,6 +39,15 @@ class Native:
         with _translated_errors(self._target):
             method = self._first.unary_unary(self._target.prefix + path)
             return bytes(await method(request, metadata=metadata, timeout=timeout))
+
+    async def responses(self, path: str, request: bytes, metadata: Metadata, timeout: float) -> AsyncGenerator[bytes]:
+        call = self._first.unary_stream(self._target.prefix + path)(request, metadata=metadata, timeout=timeout)
+        stream = _Stream(call, self._target, self._streams[self._first])
+        try:
+            while (message := await stream.read()) is not None:
+                yield message
+        finally:
+            stream.cancel()
 
     async def open(self, path: str, request: bytes | None, metadata: Metadata) -> Stream:
         free = (channel for channel, streams in self._streams.items() if len(streams) < MAX_STREAMS_PER_CHANNEL)

@@ -5,8 +5,9 @@ import base64
 import re
 import ssl
 import struct
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from abc import ABC, abstractmethod
+from collections.abc import AsyncGenerator, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
 from typing import Any
 from urllib.parse import unquote
 from urllib.request import getproxies, proxy_bypass
@@ -43,14 +44,21 @@ class Web:
     async def call(self, path: str, request: bytes, metadata: Metadata, timeout: float | None) -> bytes:
         with self.translated_errors():
             if len(request) <= MAX_POST_BYTES and timeout and timeout <= MAX_POST_SECONDS:
-                async with self._posts, asyncio.timeout(timeout):
-                    return await self._post(path, request, metadata)
+                async with self._post(path, request, metadata, timeout) as body:
+                    return await _only_message(body)
             async with asyncio.timeout(timeout):
                 stream = await self.open(path, request, metadata)
                 try:
                     return await _only_message(stream)
                 finally:
                     stream.cancel()
+
+    async def responses(self, path: str, request: bytes, metadata: Metadata, timeout: float) -> AsyncGenerator[bytes]:
+        """The reader must not wait between two responses, because the timeout cancels its task."""
+        with self.translated_errors():
+            async with self._post(path, request, metadata, timeout) as body:
+                while (message := await body.read()) is not None:
+                    yield message
 
     async def open(self, path: str, request: bytes | None, metadata: Metadata) -> Stream:
         with self.translated_errors():
@@ -85,24 +93,31 @@ class Web:
                 cause = f"HTTP status {error.status}; a proxy must pass WebSockets below /socket/"
             raise _status.lost(f"no gateway answers at {self.address}: {cause}") from None
 
-    async def _post(self, path: str, request: bytes, metadata: Metadata) -> bytes:
+    @asynccontextmanager
+    async def _post(self, path: str, request: bytes, metadata: Metadata, timeout: float) -> AsyncGenerator[_Body]:
         headers = [*metadata, ("content-type", "application/grpc-web+proto")]
         body = _PREFIX.pack(0, len(request)) + request
-        async with self._http.post(self.address + path, data=body, headers=headers, allow_redirects=False) as response:
+        async with (
+            self._posts,
+            asyncio.timeout(timeout),
+            self._http.post(self.address + path, data=body, headers=headers, allow_redirects=False) as response,
+        ):
             if response.status != 200:
                 raise ConnectionError(f"HTTP status {response.status}")
-            received = _Body(self, await response.read())
             if "grpc-status" in response.headers:
+                await response.read()
                 _check_status(response.headers, self.address)
-            return await _only_message(received)
+            yield _Posted(self, response.content)
+            # Only a response that was read to its end leaves the connection open.
+            await response.content.read()
 
 
-class _Body:
+class _Body(ABC):
     """Finds the messages and the status in a response."""
 
-    def __init__(self, web: Web, received: bytes = b"") -> None:
+    def __init__(self, web: Web) -> None:
         self._web = web
-        self._unread = bytearray(received)
+        self._unread = bytearray()
 
     async def read(self) -> bytes | None:
         with self._web.translated_errors():
@@ -122,7 +137,18 @@ class _Body:
         del self._unread[:size]
         return taken
 
+    @abstractmethod
+    async def _receive(self) -> bytes: ...
+
+
+class _Posted(_Body):
+    def __init__(self, web: Web, content: aiohttp.StreamReader) -> None:
+        super().__init__(web)
+        self._content = content
+
     async def _receive(self) -> bytes:
+        if piece := await self._content.readany():
+            return piece
         raise ConnectionError("the response has no status")
 
 
