@@ -33,6 +33,10 @@ export function isTransient(error: unknown): boolean {
     return error instanceof ConclaveError && TRANSIENT.includes(error.code);
 }
 
+export function pathOf(method: DescMethod): string {
+    return `${method.parent.typeName}/${method.name}`;
+}
+
 export class Connection {
     /** False until a gateway has answered. Until then, a failure to connect means a wrong address. */
     hasAnswered = false;
@@ -56,8 +60,18 @@ export class Connection {
         return this.#closing.signal;
     }
 
-    async open(method: DescMethod, length: "short" | "long", listener: Listener): Promise<Attempt> {
-        const headers = withTrace();
+    /** Runs `work` once the program has made the other calls of this turn of the event loop. */
+    afterTurn(work: () => void): void {
+        (this.transport.afterTurn ?? queueMicrotask)(work);
+    }
+
+    async open(
+        method: DescMethod,
+        length: "short" | "long",
+        listener: Listener,
+        trace = withTrace(),
+    ): Promise<Attempt> {
+        const headers = { ...trace };
         if (this.#closed) throw this.#closed;
         const token = await this.credential.get();
         if (token) headers.authorization = `Bearer ${token}`;
@@ -84,7 +98,12 @@ export class Connection {
                 finish(unreachable(this.address, cause));
             }
         };
-        const head = { path: `${method.parent.typeName}/${method.name}`, headers, isLong: length === "long" };
+        const head = {
+            path: pathOf(method),
+            headers,
+            isLong: length === "long",
+            isStream: method.methodKind !== "unary",
+        };
         const attempt: Attempt = { wire: this.transport.open(head, { data, end: finish }), token, finish };
         this.#attempts.add(attempt);
         return attempt;

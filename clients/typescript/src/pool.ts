@@ -133,7 +133,9 @@ export class Pool<T> {
         }
         const { raw } = this.#ctx;
         const parent = `rooms/${delivery.room}`;
-        const request = (name: "commit", value: never): Promise<unknown> => raw[name](value);
+        // The queue answers a repeated ack with ALREADY_ACKED, so a stored request id would only cost writes.
+        const request = (name: "commit" | "ackDeliveries", value: never): Promise<unknown> =>
+            raw[name](value, { withoutId: name === "ackDeliveries" });
         const place: Place = {
             parent,
             raw,

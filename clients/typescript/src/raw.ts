@@ -13,9 +13,11 @@ import {
 } from "@bufbuild/protobuf";
 import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
 
-import { type Connection, Retries, isTransient } from "./connection.js";
+import { Bundler, type Call, canBeBundled } from "./bundles.js";
+import { type Connection, type Listener, Retries, isTransient } from "./connection.js";
 import { Closed, type ConclaveError, ConnectionFailed, TokenUnavailable, messageOf } from "./errors.js";
 import {
+    type MethodRules,
     MethodRules_Effect as Effect,
     MethodRules_Kind as Kind,
     MethodRules_Repeat as Repeat,
@@ -24,6 +26,7 @@ import {
 } from "./generated/api.js";
 import { Internal, OutcomeUnknown, TablesUnavailable } from "./generated/errors.js";
 import { type Methods, methods } from "./generated/methods.js";
+import { withTrace } from "./trace.js";
 import { unreachable } from "./transport.js";
 import { prefix } from "./transport/framing.js";
 import { concat, randomId } from "./values.js";
@@ -47,10 +50,17 @@ const PAUSE_BYTES = 1 << 20;
 /** Unread bytes at which a stream that cannot pause is cut. It resumes when the program has read them. */
 const MAX_UNREAD_BYTES = 64 << 20;
 
+const knownRules = new Map<DescMethod, MethodRules>();
+
+export interface CallOptions extends Abortable {
+    /** @internal Sends no request id, and retries as if there were one. The caller must expect a repeated effect. */
+    withoutId?: boolean;
+}
+
 type RawMethod<M> = M extends { input: infer I extends DescMessage; output: infer O extends DescMessage }
     ? (
           request: MessageInitShape<I>,
-          options?: Abortable,
+          options?: CallOptions,
       ) => M extends { methodKind: "unary" } ? Promise<MessageShape<O>> : AsyncGenerator<MessageShape<O>, void>
     : never;
 
@@ -67,18 +77,19 @@ interface Request extends Message {
     restarted?: boolean;
     wait?: Duration;
     timeout?: Duration;
+    forUpdate?: boolean;
 }
 
 export function rawMethods(connection: Connection): Raw {
+    const bundler = new Bundler(connection);
     const bind =
         (method: DescMethod) =>
-        (request: Record<string, unknown>, options: Abortable = {}) =>
-            (method.methodKind === "unary" ? unary : stream)(
-                connection,
-                method,
-                { ...create(method.input, request) },
-                options.signal,
-            );
+        (fields: Record<string, unknown>, options: CallOptions = {}) => {
+            const request = { ...create(method.input, fields) };
+            return method.methodKind === "unary"
+                ? unary(connection, bundler, method, request, options)
+                : stream(connection, method, request, options.signal);
+        };
     const plain = Object.entries<DescMethod>(methods).filter(([name]) => name !== "connect");
     return Object.fromEntries(plain.map(([name, method]) => [name, bind(method)])) as unknown as Raw;
 }
@@ -108,21 +119,33 @@ export function outcomeUnknown(cause: unknown): OutcomeUnknown {
     return new OutcomeUnknown(`the request may or may not have taken effect: ${messageOf(cause)}`, { cause });
 }
 
-async function unary(connection: Connection, method: DescMethod, request: Request, signal?: AbortSignal) {
-    const { kind, effect, repeat } = getOption(method, rules);
-    if (request.requestId === "" && !request.restarted) request.requestId = randomId();
+/** `getOption` decodes the rules anew at each call. */
+function rulesOf(method: DescMethod): MethodRules {
+    if (!knownRules.has(method)) knownRules.set(method, getOption(method, rules));
+    return present(knownRules.get(method));
+}
+
+async function unary(
+    connection: Connection,
+    bundler: Bundler,
+    method: DescMethod,
+    request: Request,
+    { signal, withoutId }: CallOptions,
+) {
+    const { kind, effect, repeat } = rulesOf(method);
+    if (request.requestId === "" && !request.restarted && !withoutId) request.requestId = randomId();
     const isQuery = (method === methods.executeSql || method === methods.queryTables) && request.readOnly;
     const isHarmless = effect === Effect.READ || repeat === Repeat.SAFE || isQuery;
-    const isRemembered = Boolean(request.requestId) && !request.take;
+    const isRemembered = withoutId || (Boolean(request.requestId) && !request.take);
     const forgottenAt = Date.now() + MAX_RETRY_MS;
     const body = toBinary(method.input, request);
+    const call = { method, body, headers: withTrace(), timeoutMs: timeoutMs(method, request), signal };
+    const isSmall = canBeBundled(kind, method, request, body);
     const retries = new Retries(connection);
     let mayHaveHappened = false;
     for (;;) {
         try {
-            let response;
-            for await (response of attempt(connection, method, body, timeoutMs(method, request), signal));
-            return present(response);
+            return await (isSmall ? bundler.call(call, sendAlone) : sendAlone(connection, call));
         } catch (error) {
             const isUnsent = error instanceof TokenUnavailable;
             const isLost =
@@ -143,21 +166,28 @@ async function unary(connection: Connection, method: DescMethod, request: Reques
     }
 }
 
+async function sendAlone(connection: Connection, call: Call): Promise<Message> {
+    let response;
+    for await (response of attempt(connection, call));
+    return present(response);
+}
+
 function timeoutMs(method: DescMethod, { wait, timeout }: Request): number {
-    if (getOption(method, rules).slow) return SLOW_CALL_TIMEOUT_MS;
+    if (rulesOf(method).slow) return SLOW_CALL_TIMEOUT_MS;
     if (method === methods.uploadPart || method === methods.readFile) return TRANSFER_TIMEOUT_MS;
-    const runMs = timeout ? durationMs(timeout) : method === methods.callTool ? 60_000 : 0;
+    const runMs = method !== methods.callTool ? 0 : timeout ? durationMs(timeout) : 60_000;
     return CALL_TIMEOUT_MS + runMs + (wait ? durationMs(wait) : 0);
 }
 
 async function* stream(connection: Connection, method: DescMethod, request: Request, signal?: AbortSignal) {
-    const { resume } = getOption(method, rules);
+    const { resume } = rulesOf(method);
     const retries = new Retries(connection);
     let hasBegun = false;
     for (;;) {
         try {
             const body = toBinary(method.input, request);
-            for await (const response of attempt(connection, method, body, STREAM_TIMEOUT_MS, signal)) {
+            const call = { method, body, headers: withTrace(), timeoutMs: STREAM_TIMEOUT_MS, signal };
+            for await (const response of attempt(connection, call)) {
                 hasBegun = true;
                 retries.reset();
                 const { revision = 0n } = response as { revision?: bigint };
@@ -182,20 +212,14 @@ async function* stream(connection: Connection, method: DescMethod, request: Requ
 }
 
 /** Makes a call once, and yields its responses. Fails if the next one takes longer than `timeoutMs`. */
-async function* attempt(
-    connection: Connection,
-    method: DescMethod,
-    body: Uint8Array,
-    timeoutMs: number,
-    signal?: AbortSignal,
-) {
+async function* attempt(connection: Connection, { method, body, headers, timeoutMs, signal }: Call) {
     signal?.throwIfAborted();
     const unread = new Fifo<Uint8Array>();
     const changed = new Condition();
     let unreadBytes = 0;
     let isEnded = false;
     const isLong = method.methodKind !== "unary" || LONG_CALLS.test(method.name) || body.length > MAX_POST_BYTES;
-    const call = await connection.open(method, isLong ? "long" : "short", {
+    const listener: Listener = {
         message(bytes) {
             unread.push(bytes);
             unreadBytes += bytes.length;
@@ -208,7 +232,8 @@ async function* attempt(
             isEnded = !error;
             changed.fail(error);
         },
-    });
+    };
+    const call = await connection.open(method, isLong ? "long" : "short", listener, headers);
     const stopListening = onAbort(signal, () => call.finish());
     try {
         signal?.throwIfAborted();

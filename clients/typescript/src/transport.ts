@@ -8,6 +8,8 @@ export interface Transport {
     prepare?(headers: Labels): Promise<void>;
     open(call: CallHead, listener: WireListener): Wire;
     close(): void;
+    /** Default: `queueMicrotask`. */
+    afterTurn?: (work: () => void) => void;
 }
 
 export interface CallHead {
@@ -16,6 +18,8 @@ export interface CallHead {
     headers: Labels;
     /** True if the call may last long, so that it must not occupy one of a browser's six connections. */
     isLong: boolean;
+    /** True if each message of the response must be passed on when it arrives. */
+    isStream?: boolean;
 }
 
 export interface WireListener {

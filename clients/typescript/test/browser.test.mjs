@@ -42,6 +42,15 @@ describe("in Chromium", () => {
         }
     });
 
+    test("concurrent calls share a few requests, and open no WebSocket", async () => {
+        const [own, opened] = [await openPage(), []];
+        own.on("request", (request) => request.method() === "POST" && opened.push(request.url()));
+        own.on("websocket", (socket) => opened.push(socket.url()));
+        const sums = await own.evaluate((values) => window.addTogether(...values), [rig.settings(), newName(), 100]);
+        assert.equal(new Set(sums).size, 100);
+        assert.ok(opened.length < 20 && opened.every((url) => url.startsWith("http:")), String(opened));
+    });
+
     test("two people see each other through the hooks, also after an outage", async () => {
         const [room, address, second] = [newName(), await rig.relay(), await openPage()];
         const shows = (text) => page.getByText(text, { exact: true }).waitFor();

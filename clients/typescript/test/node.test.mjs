@@ -12,6 +12,7 @@ import { startCluster } from "conclave-client/testing";
 import { createElement } from "react";
 import { renderToString } from "react-dom/server";
 
+import "./bundles.mjs";
 import { checks, runCheck } from "./checks.mjs";
 import { newName, next, until } from "./checks/support.mjs";
 import { rig } from "./rig.mjs";

@@ -13,6 +13,12 @@ function Summary() {
 }
 
 window.runCheck = (name) => runCheck(name, window.rig);
+window.addTogether = async (settings, name, count) => {
+    const { raw } = connect(settings);
+    await raw.createRoom({ name: `rooms/${name}` });
+    const add = async () => Number((await raw.addToEntry({ name: `rooms/${name}/state/n`, delta: 1n })).sum);
+    return Promise.all(Array.from({ length: count }, add));
+};
 window.render = async (settings, name) => {
     const room = await connect(settings).room(name, { create: true });
     const summary = element(RoomProvider, { room }, element(Summary));

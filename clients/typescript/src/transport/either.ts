@@ -17,6 +17,8 @@ const PROBE_TIMEOUT_MS = 15_000;
 const MAX_POSTS = 32;
 
 export class EitherTransport implements Transport {
+    /** Taken now, so that the fake timers of a program's tests do not hold up calls. */
+    readonly afterTurn = setImmediate;
     #chosen: Transport;
     #choosing?: Promise<void>;
 

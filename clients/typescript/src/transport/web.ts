@@ -28,9 +28,19 @@ export class WebTransport implements Transport {
         this.network.close?.();
     }
 
-    #fetch({ path, headers }: CallHead, listener: WireListener): Wire {
+    #fetch({ path, headers, isStream }: CallHead, listener: WireListener): Wire {
         const pieces: Uint8Array[] = [];
+        let isDelivering = false;
+        let isOver = false;
         const cancelled = new AbortController();
+        const deliver = async (reader: ReadableStreamDefaultReader<Uint8Array>) => {
+            for (let piece; (piece = (await reader.read()).value);) {
+                if (isOver) return cancelled.abort();
+                isDelivering = true;
+                listener.data(piece);
+                isDelivering = false;
+            }
+        };
         const exchange = async () => {
             const response = await this.network.fetch(new URL(path, this.address), {
                 method: "POST",
@@ -39,16 +49,22 @@ export class WebTransport implements Transport {
                 signal: cancelled.signal,
             });
             if (!response.ok) throw new Error(`HTTP status ${response.status}`);
-            const body = new Uint8Array(await response.arrayBuffer());
-            if (response.headers.has("grpc-status"))
+            if (response.headers.has("grpc-status")) {
+                await response.arrayBuffer();
                 return listener.end(errorOfTrailers(Object.fromEntries(response.headers)));
-            listener.data(body);
+            }
+            if (isStream && response.body) await deliver(response.body.getReader());
+            else listener.data(new Uint8Array(await response.arrayBuffer()));
             listener.end(unreachable(this.address, "the response has no status"));
         };
         return {
             write: (bytes) => pieces.push(bytes),
             end: () => void exchange().catch((cause) => listener.end(unreachable(this.address, cause))),
-            cancel: () => cancelled.abort(),
+            cancel() {
+                isOver = true;
+                // The trailers come just before the body's end. An abort between them would close the connection.
+                if (!isDelivering) cancelled.abort();
+            },
         };
     }
 
