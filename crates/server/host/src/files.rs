@@ -3,6 +3,7 @@
 pub mod requests;
 
 pub mod pace;
+pub mod share;
 
 pub mod download;
 pub mod reads;

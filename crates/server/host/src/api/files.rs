@@ -11,7 +11,7 @@ use super::handler::{Admission, Handler, Opening, StreamHandler, read, write};
 use super::target::Room;
 use crate::events::feed::Subject;
 use crate::faults::Fault;
-use crate::files::{download, reads, requests};
+use crate::files::{download, reads, requests, share};
 use crate::scope;
 
 pub(super) fn file_write(
@@ -39,7 +39,7 @@ impl Handler for v1::PutFileRequest {
             crc32c: crc32c::crc32c(&self.data),
             sha256: requests::compute_sha256(&ctx.shard, self.data.clone()).await?,
             data: self.data,
-            max_shard_bytes: ctx.shard.max_file_bytes(),
+            max_shard_bytes: share::max_shard_bytes(&ctx.shard, &ctx.claims.project).await?,
         };
         write(operation, move |ctx, outcome| match outcome {
             Outcome::FileWritten { revision, file: Some(file) } => {

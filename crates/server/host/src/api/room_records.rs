@@ -32,6 +32,7 @@ use crate::archive::Pages;
 use crate::documents::versions::build_create_version_operation;
 use crate::faults::Fault;
 use crate::files::requests::check_size;
+use crate::files::share;
 use crate::queues::admission;
 use crate::serving::Serving;
 use crate::shard::broken;
@@ -101,8 +102,8 @@ impl Handler for v1::WriteRoomRecordsRequest {
             }
         }
         let records = self.records.into_iter().map(|record| admit_record(ctx, record)).collect::<Result<_, _>>()?;
-        let operation =
-            ImportRecords { room: ctx.room, records, publish_as, max_shard_bytes: ctx.shard.max_file_bytes() };
+        let max_shard_bytes = share::max_shard_bytes(&ctx.shard, &ctx.claims.project).await?;
+        let operation = ImportRecords { room: ctx.room, records, publish_as, max_shard_bytes };
         write(operation, |_, outcome| match outcome {
             Outcome::RoomUpdated { revision } => Ok(v1::WriteRoomRecordsResponse { revision: revision.0 }),
             other => Err(Self::fault(other)),

@@ -10,7 +10,7 @@ use super::context::Context;
 use super::files::file_write;
 use super::handler::{Admission, Handler, read, write};
 use super::target::Room;
-use crate::files::{reads, requests};
+use crate::files::{reads, requests, share};
 
 impl Handler for v1::CreateUploadRequest {
     type Target = FilePath;
@@ -24,7 +24,7 @@ impl Handler for v1::CreateUploadRequest {
             part_bytes,
             total_bytes: self.size_bytes,
             ttl_ms: requests::ttl_ms(self.ttl)?,
-            max_shard_bytes: ctx.shard.max_file_bytes(),
+            max_shard_bytes: share::max_shard_bytes(&ctx.shard, &ctx.claims.project).await?,
         };
         write(operation, |ctx, outcome| match outcome {
             Outcome::UploadCreated { revision, upload } => {
@@ -46,7 +46,7 @@ impl Handler for v1::UploadPartRequest {
             id: requests::upload_id(&self.upload)?,
             offset: self.offset,
             part: requests::part(self.data, self.stored)?,
-            max_shard_bytes: ctx.shard.max_file_bytes(),
+            max_shard_bytes: share::max_shard_bytes(&ctx.shard, &ctx.claims.project).await?,
         };
         write(operation, |_, outcome| match outcome {
             Outcome::PartStored { revision, received_bytes, duplicate } => {

@@ -114,6 +114,7 @@ struct HostState {
     clock: Arc<TestClock>,
     version_interval: Option<Duration>,
     memory_bytes: usize,
+    max_shard_file_bytes: u64,
     /// The host's TCP listener. It is bound before any host starts, because each host must know the addresses of all
     /// hosts.
     listener: Option<std::net::TcpListener>,
@@ -154,8 +155,17 @@ impl Cluster {
 
     /// Starts one host with this budget of memory.
     pub async fn with_memory(bytes: usize) -> Cluster {
+        Cluster::with_one_shard(|host| host.memory_bytes = bytes).await
+    }
+
+    /// Starts one host whose only shard embeds this much content of files.
+    pub async fn with_file_bytes(bytes: u64) -> Cluster {
+        Cluster::with_one_shard(|host| host.max_shard_file_bytes = bytes).await
+    }
+
+    async fn with_one_shard(configure: impl FnOnce(&mut HostState)) -> Cluster {
         let mut cluster = Cluster::configure_without_starting(ClusterConfig { shards: 1, ..ONE_HOST });
-        cluster.seeds[0].memory_bytes = bytes;
+        configure(&mut cluster.seeds[0]);
         cluster.start_host(0).await;
         cluster.active(0).await;
         cluster
@@ -188,6 +198,7 @@ impl Cluster {
                 clock,
                 version_interval: founding.version_interval,
                 memory_bytes: 1 << 30,
+                max_shard_file_bytes: conclave_types::file::DEFAULT_MAX_SHARD_FILE_BYTES,
                 listener: Some(listener),
             }
         };
@@ -424,7 +435,7 @@ impl HostState {
             raft: raft_options(),
             token: cluster_token(),
             version_interval: self.version_interval,
-            max_shard_file_bytes: conclave_types::file::DEFAULT_MAX_SHARD_FILE_BYTES,
+            max_shard_file_bytes: self.max_shard_file_bytes,
             memory_bytes: self.memory_bytes,
             instruments: Arc::default(),
         };

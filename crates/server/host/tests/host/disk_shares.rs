@@ -24,7 +24,7 @@ fn disk(spare_bytes: u64) -> DiskSpace {
 }
 
 /// Creates the project `small` with the room `lab`, and returns a caller in it.
-async fn add_small_project(cluster: &Cluster, hosts: usize, caller: &Caller) -> Caller {
+pub async fn add_small_project(cluster: &Cluster, hosts: usize, caller: &Caller) -> Caller {
     let project = "small".parse::<conclave_types::ProjectId>().unwrap();
     cluster.propose(MetaCommand::CreateProject { project: project.clone() }).await;
     let has_it = |host| cluster.table_of(host).is_some_and(|table| table.projects.contains(&project));

@@ -157,3 +157,17 @@ async fn limited_token_reaches_and_lists_only_its_paths() {
     let second = bob.call(v1::ListUploadsRequest { page_token: first.next_page_token, ..list }).await.unwrap();
     assert_eq!((first.uploads.len(), &*second.uploads[0].path), (0, "out/b"));
 }
+
+#[tokio::test]
+async fn project_that_fills_a_shard_leaves_a_share_to_another() {
+    let cluster = Cluster::with_file_bytes(160).await;
+    let (_, _, large) = cluster.with_room("lab", "ada").await;
+    let small = crate::disk_shares::add_small_project(&cluster, 1, &large).await;
+    let sized = |path, bytes| v1::PutFileRequest { data: vec![0; bytes].into(), ..put(path, "") };
+    large.call(sized("all", 160)).await.unwrap();
+    assert_eq!(refusal(large.call(sized("more", 1)).await), ErrorReason::FilesFull);
+    small.call(sized("half", 10)).await.unwrap();
+    for caller in [&small, &large] {
+        assert_eq!(refusal(caller.call(sized("more", 1)).await), ErrorReason::FilesFull);
+    }
+}
