@@ -166,7 +166,8 @@ test("People shows who comes and goes, and an invite gives a key until it is rev
 
 test("Settings changes limits, and writes a secret without ever reading it", async () => {
     const calls = [];
-    page.on("request", (request) => calls.push(request.url()));
+    const bundled = (request) => request.url().endsWith("/CallBundle") && request.postData();
+    page.on("request", (request) => calls.push(request.url(), bundled(request)));
     await acme.go(page, "rooms/checkout/settings");
     const edits = [
         ["Limits of state", "Entries"],

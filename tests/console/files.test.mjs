@@ -3,7 +3,18 @@
 import { randomBytes } from "node:crypto";
 
 import { MARKUP, assert, look, press, project, see, test, until } from "./rig.mjs";
-import { choose, copiedCommand, dialog, downloaded, field, openRow, panel, runShownCode, submit } from "./steps.mjs";
+import {
+    choose,
+    copiedCommand,
+    dialog,
+    downloaded,
+    field,
+    openRow,
+    panel,
+    refuseBundles,
+    runShownCode,
+    submit,
+} from "./steps.mjs";
 
 const shop = await project("files");
 const [ada, bela] = await Promise.all([shop.person("Ada"), shop.person("Bela")]);
@@ -25,6 +36,7 @@ test("another person's files appear live, and previews run nothing", async () =>
 
 test("an upload shows its progress, and a download and a signed link return its bytes", async () => {
     const buffer = randomBytes(600 << 10);
+    await refuseBundles(page);
     await page.route("**/FinishUpload", async (route) => {
         await see(dialog(page), "600 KiB of 600 KiB");
         await look(page, "files-upload");

@@ -54,3 +54,9 @@ export async function downloaded(page, start) {
     const [download] = await Promise.all([page.waitForEvent("download"), start()]);
     return readFile(await download.path());
 }
+
+/** Answers like a gateway without bundles, so that the test can intercept each call by its path. */
+export function refuseBundles(page) {
+    const headers = { "content-type": "application/grpc-web", "grpc-status": "12" };
+    return page.route("**/CallBundle", (route) => route.fulfill({ headers }));
+}

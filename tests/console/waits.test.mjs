@@ -2,7 +2,7 @@
 
 import { range, reject, send } from "./queues/fill.mjs";
 import { MARKUP, assert, clipboard, gone, look, press, project, see, test, until } from "./rig.mjs";
-import { copiedCommand, dialog, field, openRow, panel, submit } from "./steps.mjs";
+import { copiedCommand, dialog, field, openRow, panel, refuseBundles, submit } from "./steps.mjs";
 
 const LAPTOP = { viewport: { width: 1280, height: 800 } };
 const DAY = { seconds: 86_400n };
@@ -118,6 +118,7 @@ test("a double click gives one signal, whose JSON keeps its bytes, and bad JSON 
     await dialog(page).getByLabel("Also if").check();
     await look(page, "signal");
     let calls = 0;
+    await refuseBundles(page);
     // The two calls have both passed the form's checks before either arrives.
     await page.route(/SignalJob$/, async (route) => {
         calls++;
