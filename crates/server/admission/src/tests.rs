@@ -126,7 +126,7 @@ async fn refusal_of_a_congested_room_is_held_back_but_comes_before_the_deadline(
 #[tokio::test(start_paused = true)]
 async fn backlog_pauses_only_after_a_large_slow_request_beside_another_project() {
     for (neighbour, bytes, took, pause) in
-        [("b", LARGE, 20, 15), ("b", LARGE, 60, 60), ("b", LARGE, 10, 0), ("b", 0, 60, 0), ("a", 32 * LARGE, 60, 0)]
+        [("b", LARGE, 8, 6), ("b", LARGE, 60, 60), ("b", LARGE, 5, 0), ("b", 0, 60, 0), ("a", 32 * LARGE, 60, 0)]
     {
         let admission = Arc::<Admission>::default();
         drop(admission.enter(&flow(neighbour, 0), 0));

@@ -15,6 +15,9 @@ const ROUND_TRIP_PERIOD: Duration = Duration::from_secs(5);
 const ROUND_TRIPS: u32 = 3;
 /// Below this target, log entries and syncs would be shared by too few writes.
 const MIN_TARGET: Duration = Duration::from_millis(15);
+/// While several projects are active, [`SMALL_PLACES`] keeps that sharing, so the target only paces bulk. At this one,
+/// bulk leaves the cores and the disk idle for part of the time, and keeps about half of its rate.
+const MIN_SHARED_TARGET: Duration = Duration::from_millis(6);
 /// Bounds the feedback from a standing queue, which lengthens the measured round trip.
 const MAX_TARGET: Duration = Duration::from_millis(250);
 /// Smallest window of a project that is alone, and the most that distance adds to a shared one.
@@ -58,7 +61,7 @@ impl Window {
     }
 
     pub fn bytes(&self, tenancy: Tenancy, now: Instant) -> usize {
-        let within_target = self.finished_at(now) * self.target().div_duration_f64(RATE_PERIOD);
+        let within_target = self.finished_at(now) * self.target(tenancy).div_duration_f64(RATE_PERIOD);
         let for_distance = MIN_WINDOW_BYTES * self.round_trip().div_duration_f64(DISTANCE_STEP) as usize;
         match tenancy {
             Tenancy::Alone => (ALONE_FACTOR * within_target as usize).max(WIDE_WINDOW_BYTES),
@@ -69,7 +72,7 @@ impl Window {
     /// Returns the pause after a request that filled the shared window by itself and still missed the target. The
     /// window cannot hold less than one request, so only a pause lowers the load further.
     pub fn pause_after(&self, cost: usize, took: Duration, now: Instant) -> Option<Duration> {
-        let excess = took.checked_sub(self.target())?;
+        let excess = took.checked_sub(self.target(Tenancy::Shared))?;
         (cost >= self.bytes(Tenancy::Shared, now)).then(|| (PAUSE_GAIN * excess).min(took).min(MAX_TARGET))
     }
 
@@ -86,8 +89,9 @@ impl Window {
         self.fastest[1] = Some(self.fastest[1].map_or(took, |fastest| fastest.min(took)));
     }
 
-    fn target(&self) -> Duration {
-        (ROUND_TRIPS * self.round_trip()).clamp(MIN_TARGET, MAX_TARGET)
+    fn target(&self, tenancy: Tenancy) -> Duration {
+        let least = if tenancy == Tenancy::Shared { MIN_SHARED_TARGET } else { MIN_TARGET };
+        (ROUND_TRIPS * self.round_trip()).clamp(least, MAX_TARGET)
     }
 
     fn round_trip(&self) -> Duration {
