@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use conclave_tests::node::{report_skipped, test_name};
 use conclave_tests::site::{Need, enclosed};
+use conclave_tests::worker::Worker;
 use futures::future::try_join;
 
 use super::{Player, Stage, Stages, scenarios};
@@ -69,6 +70,8 @@ async fn run(python: String, lowest: Option<String>) -> Result<()> {
 }
 
 async fn run_pytest(stage: &Stage, folder: &Path, python: &str) -> Result<String> {
+    // Forking a room needs a worker.
+    let _worker = Worker::start_and_wait(&*stage.cluster.lock().await, &[]).await?;
     let arguments = ["-m", "pytest", "--quiet", "--tb=short", "tests"];
     stage.run(folder, &command(python, &arguments)).await
 }
