@@ -76,7 +76,9 @@ pub async fn cases(scene: &Scene, protocol: Protocol) -> Result<Vec<Case>> {
                 body.extend(reads(&room));
             }
             let script = script(scene, protocol, method, &body, if takes_stream { End::Open } else { End::Complete });
-            cases.push(Case { name, script, room: has_output.then_some(room) });
+            // A room's requests wait in order, so one that bundles have filled with reads refuses further calls.
+            let gets_events = has_output && method.kind != Kind::Bundle;
+            cases.push(Case { name, script, room: gets_events.then_some(room) });
         }
     }
     Ok(cases)
