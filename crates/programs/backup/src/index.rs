@@ -68,12 +68,12 @@ impl Index {
         Ok(self.recent.1[start..end].to_vec())
     }
 
-    /// Returns the name of the database to which a file of a table server's room belongs.
-    pub async fn database(&mut self, room: RoomUid, path: &str) -> Result<Option<String>> {
+    /// Returns the record that describes the database to which a file of a table server's room belongs.
+    pub async fn database(&mut self, room: RoomUid, path: &str) -> Result<Option<bytes::Bytes>> {
         let Some(key) = databases::head_key(self.shard(room), room, path) else { return Ok(None) };
         let keys = key.clone()..[key, vec![0]].concat();
         let Some(part) = self.parts(&keys).pop() else { return Ok(None) };
-        Ok(self.records(&part, &keys).await?.pop().and_then(|record| databases::name(record.value)))
+        Ok(self.records(&part, &keys).await?.pop().map(|record| record.value))
     }
 
     pub async fn files(&mut self, room: RoomUid, prefix: &str) -> Result<Vec<(FilePath, File)>> {

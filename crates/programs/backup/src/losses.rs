@@ -18,7 +18,7 @@ use serde::Serialize;
 
 use crate::index::Index;
 use crate::manifest::Entry;
-use crate::{Manifest, Repository, SavedRoom};
+use crate::{Manifest, Repository, SavedRoom, databases};
 
 /// Number of items that an error message names.
 const NAMED_IN_MESSAGE: usize = 5;
@@ -118,8 +118,11 @@ impl Losses {
             let files = index.files(uid, "").await?.into_iter();
             let lost = files.filter(|(_, file)| file.content.size_bytes > 0 && is_lost(file.content.id));
             for (path, _) in lost {
-                let database = if whole.tables { index.database(uid, path.as_str()).await? } else { None };
-                self.named.push(Loss { path: database.or(Some(path.to_string())), ..whole.clone() });
+                let head = if whole.tables { index.database(uid, path.as_str()).await? } else { None };
+                if head.clone().is_none_or(|head| databases::needs(head, path.as_str())) {
+                    let path = head.and_then(databases::name).unwrap_or_else(|| path.to_string());
+                    self.named.push(Loss { path: Some(path), ..whole.clone() });
+                }
             }
         }
         Ok(())
