@@ -3,11 +3,13 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { createServer } from "node:http";
 import { after, describe, test } from "node:test";
+import { connect, signToken } from "conclave-client";
 import { build } from "esbuild";
 import { chromium } from "playwright-core";
 
+import { agent } from "./agent.mjs";
 import { checks, onlyInNode } from "./checks.mjs";
-import { newName } from "./checks/support.mjs";
+import { gate, newName } from "./checks/support.mjs";
 import { rig } from "./rig.mjs";
 
 const HTML = `<!doctype html><meta charset="utf-8"><main></main><script src="page.js"></script>`;
@@ -67,6 +69,48 @@ describe("in Chromium", () => {
         await second.goto("about:blank");
         await shows("1 here");
         await page.evaluate(() => window.root.unmount());
+        assert.deepEqual(uncaught, []);
+    });
+
+    test("useChat goes on after unmounting and a reload, and opens 300 turns with five requests", async (t) => {
+        const [client, name, own, goOn] = [connect(), newName(), await openPage(), gate()];
+        t.after(() => (goOn.open(), client.close()));
+        const room = await client.room(name, { create: true });
+        const messages = Array.from({ length: 600 }, (_, n) => {
+            return { id: `m${n}`, role: n % 2 ? "assistant" : "user", parts: [{ type: "text", text: `old ${n}` }] };
+        });
+        await Promise.all(messages.map((one, n) => room.state.put(`chat/messages/${`${n}`.padStart(7, "0")}`, one)));
+        await room.state.put("chat/head", { job: "chat-0", length: 600, isOpen: false });
+        void room.queue("chat").work(agent((_, text) => text.startsWith("Shall") && goOn));
+        const token = signToken("ada", ["queues.submit=chat", "state.read=chat/*", "streams.read=chat/*"], {
+            room: name,
+        });
+        const render = () =>
+            own.evaluate((values) => window.renderChat(...values), [{ ...rig.settings(), token }, name]);
+        const shows = (text) => own.getByText(text, { exact: true }).waitFor();
+
+        await render();
+        await shows("old 599");
+        await own.getByRole("textbox").fill("trip");
+        await own.keyboard.press("Enter");
+        await shows("Shall");
+        await own.evaluate(() => window.root.unmount());
+        await own.reload();
+        const opened = [];
+        own.on("request", (request) => request.method() === "POST" && opened.push(request.url()));
+        own.on("websocket", (socket) => opened.push(socket.url()));
+        await render();
+        await shows("Shall");
+        assert.ok(opened.length <= 5, String(opened));
+        goOn.open();
+        await own.getByText("Allow").click();
+        await shows("All is settled.");
+        assert.deepEqual((await own.locator("li").allTextContents()).slice(599), [
+            "old 599",
+            "trip",
+            "Let me look.weather: output-availableprice: output-available" +
+                "Shall I book?book: output-availableAll is settled.",
+        ]);
         assert.deepEqual(uncaught, []);
     });
 

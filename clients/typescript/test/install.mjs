@@ -17,8 +17,16 @@ const installed = join(app, "node_modules/conclave-client");
 const run = (cwd, program, ...words) => execFileSync(program, words, { cwd, stdio: ["ignore", 2, 2] });
 
 if (process.argv[3] === "lowest") {
-    const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(root, LIBRARY, "package.json"), "utf8"));
-    const ranges = Object.entries({ ...dependencies, ...peerDependencies, "react-dom": peerDependencies.react });
+    const manifest = JSON.parse(readFileSync(join(root, LIBRARY, "package.json"), "utf8"));
+    const { dependencies, peerDependencies, devDependencies } = manifest;
+    // The peer `ai` has no lower bound, so that a program with an older one can still install the library.
+    const sdk = { ai: devDependencies.ai, "@ai-sdk/react": devDependencies["@ai-sdk/react"] };
+    const ranges = Object.entries({
+        ...dependencies,
+        ...peerDependencies,
+        ...sdk,
+        "react-dom": peerDependencies.react,
+    });
     const pins = ranges.map(([name, range]) => `${name}@${/\d+\.\d+\.\d+/.exec(`${range}.0.0`)}`);
     run(folder, "npm", "install", "--prefix", app, "--ignore-scripts", "--no-audit", "--no-fund", ...pins);
 }

@@ -75,7 +75,7 @@ test("the fixture names the remedy for a missing binary", async () => {
 
 test("a CommonJS program loads every entry, and its own listener for SIGTERM stays in charge", async () => {
     const program = `
-        for (const entry of ["api", "react", "testing"]) require("conclave-client/" + entry);
+        for (const entry of ["ai", "api", "react", "testing"]) require("conclave-client/" + entry);
         const client = require("conclave-client").connect();
         process.once("SIGTERM", () => client.close());
         client.room("${newName()}", { create: true }).then(async (room) => {

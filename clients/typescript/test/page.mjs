@@ -6,6 +6,7 @@ import { Component, StrictMode, createElement as element } from "react";
 import { createRoot } from "react-dom/client";
 
 import { runCheck } from "./checks.mjs";
+import { Chat } from "./examples/docs-ai-sdk-md.tsx";
 import { Game } from "./examples/docs-typescript-md.tsx";
 
 function Summary() {
@@ -18,6 +19,11 @@ window.addTogether = async (settings, name, count) => {
     await raw.createRoom({ name: `rooms/${name}` });
     const add = async () => Number((await raw.addToEntry({ name: `rooms/${name}/state/n`, delta: 1n })).sum);
     return Promise.all(Array.from({ length: count }, add));
+};
+window.renderChat = async (settings, name) => {
+    const room = await connect(settings).room(name);
+    window.root = createRoot(document.querySelector("main"));
+    window.root.render(element(StrictMode, null, element(RoomProvider, { room }, element(Chat))));
 };
 window.render = async (settings, name) => {
     const room = await connect(settings).room(name, { create: true });

@@ -36,7 +36,7 @@ async fn run(versions: &str) -> Result<()> {
     let hosts = format!("CONCLAVE_GATEWAY_HOSTS={}", stages.checks.cluster.lock().await.running_host_addresses());
     let secret = format!("CONCLAVE_CLUSTER_TOKEN={CLUSTER_TOKEN}");
     let mut tests: Vec<&str> = vec!["env", &hosts, &secret, "node", "--test", "--test-concurrency=2"];
-    tests.extend(["node.test.mjs", "docs.test.mjs", "records.test.mjs", "handlers.test.mjs"]);
+    tests.extend(["node.test.mjs", "docs.test.mjs", "records.test.mjs", "handlers.test.mjs", "ai.test.mjs"]);
     match browser::Kit::find() {
         Ok(_) => tests.push("browser.test.mjs"),
         Err(lack) => report_skipped("the TypeScript library in Chromium", &lack),
