@@ -19,10 +19,12 @@ mod values;
 // DataFusion.
 mod dialect;
 mod expression;
+mod extremes;
 mod json;
 mod provider;
 mod pushdown;
 mod session;
+mod shortcuts;
 
 // Indexes.
 mod graph;

@@ -106,6 +106,17 @@ impl<'a> Filter<'a> {
         Ok(Filter { table, expression: Some(expression) })
     }
 
+    /// Takes a planned condition, whose columns have no qualifier.
+    pub fn of(table: &'a Table, condition: Option<Expr>) -> Result<Filter<'a>> {
+        Ok(Filter { table, expression: condition.map(|logical| Expression::compile(table, logical)).transpose()? })
+    }
+
+    /// Returns the comparisons that SQLite can check first.
+    pub fn condition(&self) -> Condition {
+        let of = |expression: &Expression| Condition::of(self.table, std::slice::from_ref(&expression.logical));
+        self.expression.as_ref().map(of).unwrap_or_default()
+    }
+
     pub fn selects_all(&self) -> bool {
         self.expression.is_none()
     }
@@ -113,8 +124,7 @@ impl<'a> Filter<'a> {
     /// Returns the ids of the first `limit` selected rows, in the order of `among`.
     pub fn ids(&self, among: Among, limit: usize) -> Result<Vec<i64>> {
         let mut scan = match &self.expression {
-            Some(Expression { inputs, logical, .. }) => Scan::new(self.table, inputs, among)
-                .meeting(Condition::of(self.table, std::slice::from_ref(logical)))?,
+            Some(Expression { inputs, .. }) => Scan::new(self.table, inputs, among).meeting(self.condition())?,
             None => Scan::new(self.table, &[], among),
         };
         let mut ids = Vec::new();

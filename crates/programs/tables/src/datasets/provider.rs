@@ -19,22 +19,32 @@ use super::schema::ROW_ID;
 use super::table::Table;
 use crate::{Error, Result};
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Provider {
     table: Table,
+    among: Among,
     schema: SchemaRef,
 }
 
 impl Provider {
     pub fn new(table: Table) -> Provider {
-        Provider { schema: table.schema(), table }
+        Provider { schema: table.schema(), table, among: Among::ALL }
     }
 
     /// Adds the last column [`ROW_ID`].
     pub fn with_row_ids(table: Table) -> Provider {
         let mut fields = table.schema().fields().to_vec();
         fields.push(Arc::new(Field::new(ROW_ID, DataType::Int64, false)));
-        Provider { schema: Arc::new(Schema::new(fields)), table }
+        Provider { schema: Arc::new(Schema::new(fields)), table, among: Among::ALL }
+    }
+
+    /// Leaves only the rows with these ids.
+    pub fn among(self, ids: Vec<i64>) -> Provider {
+        Provider { among: Among::Ids(ids.into()), ..self }
+    }
+
+    pub fn table(&self) -> &Table {
+        &self.table
     }
 }
 
@@ -65,7 +75,7 @@ impl TableProvider for Provider {
         let positions = projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
         let columns: Vec<_> =
             positions.iter().filter_map(|position| self.table.columns.get(*position)).cloned().collect();
-        let scan = Scan::new(&self.table, &columns, Among::ALL)
+        let scan = Scan::new(&self.table, &columns, self.among.clone())
             .meeting(Condition::of(&self.table, filters))
             .map_err(external)?;
         let schema = Arc::new(self.schema.project(&positions)?);

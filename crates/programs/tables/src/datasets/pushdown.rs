@@ -51,17 +51,28 @@ impl Condition {
         self.0.iter().flat_map(|term| &term.values)
     }
 
+    /// Returns the comparisons with one column, and the others.
+    pub fn split(&self, column_id: i64) -> (Condition, Condition) {
+        let (own, others) = self.0.iter().cloned().partition(|term| term.column_id == column_id);
+        (Condition(own), Condition(others))
+    }
+
+    /// False if the condition compares with a value, which no null passes.
+    pub fn admits_null(&self) -> bool {
+        self.values().next().is_none()
+    }
+
     /// Returns the ascending ids of candidates, if a B-tree narrows the search to few rows.
     pub fn look_up(&self, table: &Table) -> Result<Option<Vec<i64>>> {
-        let most = FEW_ROWS.max(table.version.row_count / MIN_SELECTIVITY);
+        let most = most_rows(table);
         let limit = Value::Integer(most);
         let mut column_ids: Vec<i64> = self.0.iter().map(|term| term.column_id).collect();
         column_ids.dedup();
         for column_id in column_ids {
-            if table.integers("SELECT 1 FROM sqlite_schema WHERE name = ?1", [format!("by_c{column_id}")])?.is_empty() {
+            if !has_b_tree(table, column_id)? {
                 continue;
             }
-            let own = Condition(self.0.iter().filter(|term| term.column_id == column_id).cloned().collect());
+            let (own, _) = self.split(column_id);
             let sql = format!("SELECT id FROM narrow WHERE 1{} LIMIT ?", own.sql());
             let mut ids = table.integers(&sql, params_from_iter(own.values().chain([&limit])))?;
             if ids.len() < most as usize {
@@ -71,6 +82,15 @@ impl Condition {
         }
         Ok(None)
     }
+}
+
+/// Returns the number of rows from which on a scan is faster than a B-tree.
+pub fn most_rows(table: &Table) -> i64 {
+    FEW_ROWS.max(table.version.row_count / MIN_SELECTIVITY)
+}
+
+pub fn has_b_tree(table: &Table, column_id: i64) -> Result<bool> {
+    Ok(!table.integers("SELECT 1 FROM sqlite_schema WHERE name = ?1", [format!("by_c{column_id}")])?.is_empty())
 }
 
 /// True if comparisons with the column can run in SQLite.

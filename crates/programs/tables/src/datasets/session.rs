@@ -16,7 +16,7 @@ use futures::StreamExt;
 use tokio::runtime::{Builder, Runtime};
 
 use super::scan::MAX_BATCH_ROWS;
-use super::{dialect, json};
+use super::{dialect, json, shortcuts};
 use crate::{Error, Result};
 
 const MAX_SQL_BYTES: usize = 256 << 10;
@@ -60,7 +60,8 @@ impl Execution {
     pub fn start(state: &SessionState, plan: &LogicalPlan, deadline: Instant) -> Result<Execution> {
         SQLOptions::new().with_allow_ddl(false).with_allow_dml(false).with_allow_statements(false).verify_plan(plan)?;
         let runtime = Builder::new_current_thread().enable_time().build()?;
-        let plan = runtime.block_on(Box::pin(state.create_physical_plan(plan)))?;
+        let plan = shortcuts::apply(state.optimize(plan)?)?;
+        let plan = runtime.block_on(state.query_planner().create_physical_plan(&plan, state))?;
         let stream = runtime.block_on(async { execute_stream(plan, state.task_ctx()) })?;
         Ok(Execution { stream, runtime, deadline })
     }

@@ -18,6 +18,7 @@ mod history;
 mod malformed;
 mod model;
 mod searching;
+mod shortcuts;
 mod sql;
 mod types;
 mod updates;
