@@ -4,6 +4,8 @@
 //! reinserts content that was deleted after it. The update touches only the content that differs, so concurrent edits
 //! elsewhere survive and other editors' undo stacks keep working. To find the differences, shared types and characters
 //! are matched by their Yjs ids, and other values by equality.
+//!
+//! A subdocument is only a reference, because its content is a document of its own. It is matched by its guid.
 
 mod identity;
 mod text;
@@ -17,8 +19,8 @@ use yrs::types::TypeRef;
 use yrs::types::text::{DeltaPrelim, YChange};
 use yrs::types::xml::XmlDeltaPrelim;
 use yrs::{
-    Any, Array, ArrayPrelim, ArrayRef, BranchID, In, Map, MapPrelim, MapRef, Out, ReadTxn, Text, TextRef,
-    TransactionMut, WriteTxn, XmlElementPrelim, XmlFragmentPrelim,
+    Any, Array, ArrayPrelim, ArrayRef, BranchID, Doc, In, Map, MapPrelim, MapRef, Options, Out, ReadTxn, Text, TextRef,
+    TransactionMut, Uuid, WriteTxn, XmlElementPrelim, XmlFragmentPrelim,
 };
 
 use crate::guard::Panicked;
@@ -30,7 +32,7 @@ use identity::Identities;
 /// The reason why a document could not be restored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
-    /// The content of subdocuments is not stored in the document, so it cannot be restored.
+    /// Not returned: a restore keeps the references to subdocuments.
     #[error("the document holds subdocuments")]
     Subdocuments,
     #[error(transparent)]
@@ -53,7 +55,10 @@ pub struct State<'a> {
 /// Returns the update that restores the content of `past`, or `None` if the content is already equal. No other writer
 /// may use the Yjs client id `client`. The result may exceed the maximum update size (see [`crate::split()`]).
 pub fn restore(present: State<'_>, past: State<'_>, client: YjsClient) -> Result<Option<Bytes>, RestoreError> {
-    let (present, past) = (load(present, client)?, load(past, client)?);
+    let (mut present, past) = (load(present, client)?, load(past, client)?);
+    if past.has_subdocuments() {
+        present.mark_as_having_subdocuments();
+    }
     let names: BTreeSet<String> = roots(&present)?.into_iter().chain(roots(&past)?).collect();
     create_missing_root_types(&present, &names)?;
     create_missing_root_types(&past, &names)?;
@@ -74,12 +79,8 @@ pub fn restore(present: State<'_>, past: State<'_>, client: YjsClient) -> Result
     Ok((before != after).then_some(update))
 }
 
-fn load(state: State<'_>, client: YjsClient) -> Result<Loaded, RestoreError> {
-    let pieces = Pieces::read(state.base, state.tail)?;
-    if pieces.surveys.iter().any(|survey| survey.subdocuments > 0) {
-        return Err(RestoreError::Subdocuments);
-    }
-    Ok(pieces.load_for_editing(client, |_| ())?)
+fn load(state: State<'_>, client: YjsClient) -> Result<Loaded, DocumentError> {
+    Pieces::read(state.base, state.tail)?.load_for_editing(client, |_| ())
 }
 
 fn roots(loaded: &Loaded) -> Result<Vec<String>, Panicked> {
@@ -125,7 +126,12 @@ impl Restorer<'_, '_, '_> {
         let wanted: Vec<(String, Out)> = wanted.iter(self.past).map(|(key, value)| (key.to_owned(), value)).collect();
         for (key, value) in wanted {
             let found = present.get(self.txn, &key);
-            if !found.is_some_and(|found| self.becomes(&found, &value)) {
+            if found.is_some_and(|found| self.becomes(&found, &value)) {
+                continue;
+            }
+            if let Out::YDoc(subdocument) = &value {
+                present.insert(self.txn, key, reference(subdocument));
+            } else {
                 let made = present.insert(self.txn, key, emptied(&value));
                 self.fill(&made, &value);
             }
@@ -179,11 +185,12 @@ impl Restorer<'_, '_, '_> {
     fn insert(&mut self, array: &ArrayRef, mut at: u32, elements: &[Out]) {
         let plain = |element: &Out| if let Out::Any(any) = element { Some(any.clone()) } else { None };
         for group in elements.chunk_by(|one, next| plain(one).is_some() && plain(next).is_some()) {
-            match plain(&group[0]) {
-                Some(_) => array.insert_range(self.txn, at, group.iter().filter_map(plain)),
-                None => {
-                    let made = array.insert(self.txn, at, emptied(&group[0]));
-                    self.fill(&made, &group[0]);
+            match &group[0] {
+                Out::Any(_) => array.insert_range(self.txn, at, group.iter().filter_map(plain)),
+                Out::YDoc(subdocument) => drop(array.insert(self.txn, at, reference(subdocument))),
+                shared => {
+                    let made = array.insert(self.txn, at, emptied(shared));
+                    self.fill(&made, shared);
                 }
             }
             at += group.len() as u32;
@@ -230,9 +237,21 @@ fn emptied(value: &Out) -> In {
         }
         Out::YXmlFragment(_) => In::XmlFragment(XmlFragmentPrelim::default()),
         Out::YXmlText(_) => In::XmlText(XmlDeltaPrelim::default()),
-        // A subdocument (`YDoc`) cannot occur here, because `load` rejects documents that contain one.
+        // A subdocument (`YDoc`) cannot occur here: it is inserted as a `reference`, and no text embeds one.
         Out::YMap(_) | Out::UndefinedRef(_) | Out::YDoc(_) => In::Map(MapPrelim::default()),
     }
+}
+
+/// Returns a new reference to a subdocument. A yrs document has only one parent, and `In::Doc` inserts no subdocument.
+fn reference(subdocument: &Doc) -> Doc {
+    Doc::with_options(Options {
+        collection_id: subdocument.collection_id(),
+        offset_kind: subdocument.offset_kind(),
+        skip_gc: subdocument.skip_gc(),
+        auto_load: subdocument.auto_load(),
+        should_load: false,
+        ..Options::with_guid_and_client_id(subdocument.guid(), subdocument.client_id())
+    })
 }
 
 /// Assigns numbers to the elements of two document states for diffing. Matching elements get the same number.
@@ -252,6 +271,7 @@ enum Name {
     /// A plain value's `Any` variant and its JSON. The variant is needed because different variants can have the same
     /// JSON.
     Value(std::mem::Discriminant<Any>, String),
+    Subdocument(Uuid),
     Nothing,
 }
 
@@ -267,6 +287,7 @@ impl Names {
             (Some(branch), _) if self.in_both.contains(&branch.id()) => Name::Type(branch.id()),
             (Some(branch), _) => Name::Like(branch.type_ref().kind(), view::value(element.clone(), txn).to_string()),
             (None, Out::Any(any)) => Name::Value(std::mem::discriminant(any), view::plain(any).to_string()),
+            (None, Out::YDoc(subdocument)) => Name::Subdocument(subdocument.guid()),
             (None, _) => Name::Nothing,
         };
         let next = self.numbers.len() as u32;

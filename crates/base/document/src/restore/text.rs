@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use yrs::types::text::{Diff, YChange};
-use yrs::types::{AsPrelim, Attrs, Delta};
+use yrs::types::{Attrs, Delta};
 use yrs::{Any, In, Out, ReadTxn, Text, TextRef};
 
-use super::{Names, Restorer};
+use super::{Names, Restorer, branch, emptied};
 use crate::hunks::text_hunks;
 
 /// Lowest number that identifies an embed in a diff. Characters are identified by their code points, which are all
@@ -42,6 +42,24 @@ impl Elements {
         (&self.pieces[index], self.ends[index])
     }
 
+    /// Shared types are inserted empty, because the copies that yrs makes turn each attribute into a string.
+    fn append_insertions_to_delta(&self, elements: Range<usize>, delta: &mut Vec<Delta<In>>) {
+        let mut at = elements.start;
+        while at < elements.end {
+            let (piece, end) = self.piece(at);
+            let end = end.min(elements.end);
+            let value = match &piece.insert {
+                Out::Any(Any::String(_)) => {
+                    let characters = self.names[at..end].iter().filter_map(|name| char::from_u32(*name));
+                    In::Any(Any::from(characters.collect::<String>()))
+                }
+                other => emptied(other),
+            };
+            delta.push(Delta::Inserted(value, piece.attributes.clone()));
+            at = end;
+        }
+    }
+
     /// Returns the length of the elements in UTF-16 code units, as Yjs counts it.
     fn units(&self, elements: Range<usize>) -> u32 {
         let unit = |name: &u32| if (0x1_0000..FIRST_EMBEDDED).contains(name) { 2 } else { 1 };
@@ -64,19 +82,18 @@ impl Restorer<'_, '_, '_> {
                 text_hunks(&old.names, &new.names, shared)
             }
         };
-        let (mut delta, mut left, mut right) = (Vec::new(), 0, 0);
+        let (mut delta, mut left) = (Vec::new(), 0);
         for hunk in &hunks {
-            self.restore_embeds_in_both_states(&old, &new, (left, right), hunk.old.start);
             delta.push(Delta::Retain(old.units(left..hunk.old.start), None));
             delta.push(Delta::Deleted(old.units(hunk.old.clone())));
-            self.append_insertions_to_delta(&new, hunk.new.clone(), &mut delta);
-            (left, right) = (hunk.old.end, hunk.new.end);
+            new.append_insertions_to_delta(hunk.new.clone(), &mut delta);
+            left = hunk.old.end;
         }
-        self.restore_embeds_in_both_states(&old, &new, (left, right), old.names.len());
         delta.retain(|step| !matches!(step, Delta::Retain(0, None) | Delta::Deleted(0)));
         if !hunks.is_empty() {
             present.apply_delta(self.txn, delta);
         }
+        self.fill_embedded_types(present, &new);
         for _ in 0..FORMAT_PASSES {
             let (old, new) = self.both(present, wanted);
             let changes = reformats(&old, &new);
@@ -95,36 +112,11 @@ impl Restorer<'_, '_, '_> {
         (old, Elements::of(wanted, &mut embedded, self.past))
     }
 
-    /// Restores the content of the Yjs types that are embedded in both the current text and the text to restore.
-    fn restore_embeds_in_both_states(
-        &mut self,
-        old: &Elements,
-        new: &Elements,
-        (left, right): (usize, usize),
-        end: usize,
-    ) {
-        let names = old.names[left..end].iter().enumerate();
-        for (at, _) in names.filter(|(_, name)| **name >= FIRST_EMBEDDED) {
-            let (found, wanted) = (old.piece(left + at).0, new.piece(right + at).0);
-            self.fill(&found.insert, &wanted.insert);
-        }
-    }
-
-    fn append_insertions_to_delta(&self, new: &Elements, elements: Range<usize>, delta: &mut Vec<Delta<In>>) {
-        let mut at = elements.start;
-        while at < elements.end {
-            let (piece, end) = new.piece(at);
-            let end = end.min(elements.end);
-            let value = match &piece.insert {
-                Out::Any(Any::String(_)) => {
-                    let characters = new.names[at..end].iter().filter_map(|name| char::from_u32(*name));
-                    In::Any(Any::from(characters.collect::<String>()))
-                }
-                other => other.as_prelim(self.past),
-            };
-            delta.push(Delta::Inserted(value, piece.attributes.clone()));
-            at = end;
-        }
+    /// Restores the content of the shared types in a text that already embeds the right number and kinds of them.
+    fn fill_embedded_types(&mut self, present: &TextRef, wanted: &Elements) {
+        let found = present.diff(self.txn, YChange::identity);
+        let types = |pieces| <[Diff<YChange>]>::iter(pieces).filter(|piece| branch(&piece.insert).is_some());
+        types(&found).zip(types(&wanted.pieces)).for_each(|(found, wanted)| self.fill(&found.insert, &wanted.insert));
     }
 }
 

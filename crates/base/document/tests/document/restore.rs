@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use conclave_document::{Replica, RestoreError, State, admit, compact, restore, split, to_json};
+use conclave_document::{Replica, State, admit, compact, restore, split, to_json};
 use conclave_types::YjsClient;
 use conclave_types::limits::UPDATE_PART_BYTES;
 use yrs::types::Attrs;
@@ -18,7 +18,7 @@ const RESTORER: YjsClient = YjsClient(9);
 
 /// Returns the document's JSON and text formatting as a string, for comparison.
 fn reads(updates: &[Bytes]) -> String {
-    let author = Author::new(1 << 40, GcMode::Collects);
+    let author = Author::new(1 << 40, GcMode::KeepsSubdocuments);
     updates.iter().for_each(|update| author.apply(update));
     let txn = author.doc.transact();
     let text = txn.get_text("text").map(|text| text.diff(&txn, YChange::identity)).unwrap_or_default();
@@ -48,7 +48,8 @@ fn whole(tail: &[Bytes]) -> State<'_> {
 #[test]
 fn restore_after_random_edits_gives_the_earlier_content() {
     for seed in 0..60 {
-        let (server, _) = session(seed, GcMode::Collects, 60);
+        let gc_mode = if seed % 3 == 0 { GcMode::KeepsSubdocuments } else { GcMode::Collects };
+        let (server, _) = session(seed, gc_mode, 60);
         let collected = compact(None, &server.log, &server.clocks).unwrap();
         for cut in [0, server.log.len() / 3, server.log.len() - 5, server.log.len()] {
             let past = &server.log[..cut];
@@ -160,13 +161,4 @@ fn large_restore_can_be_split_into_valid_updates() {
         log.push(part);
     }
     assert_eq!(to_json(None, &log), to_json(None, &past));
-}
-
-#[test]
-fn restore_of_a_document_with_subdocuments_is_rejected() {
-    let found = (0..40).find_map(|seed| {
-        let (server, _) = session(seed, GcMode::KeepsSubdocuments, 60);
-        restore(whole(&server.log), whole(&[]), RESTORER).err()
-    });
-    assert_eq!(found, Some(RestoreError::Subdocuments));
 }
