@@ -1,6 +1,9 @@
 //! Computes the difference between two states of a document, in a form that does not require Yjs.
 //!
 //! Texts are compared as character ranges. Everything else is compared as the JSON that [`crate::view`] produces.
+//! If that leaves out a change to a root type, its tree view is compared too.
+
+mod formats;
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -9,14 +12,16 @@ use serde_json::{Map, Value, json};
 use crate::hunks::{hunks, text_hunks};
 use crate::load::DocumentError;
 use crate::restore::State;
-use crate::view::to_json;
+use crate::view;
+use crate::view::rich::TREE;
 
 /// The changes that turn the older state into the newer state.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Comparison {
     /// Changes to each root type that is a text or XML. XML is compared as a string.
     pub texts: Vec<(String, Vec<TextChange>)>,
-    /// JSON Patch operations for the root types that are neither text nor XML.
+    /// JSON Patch operations for the root types that are neither text nor XML. Operations below `/$tree` follow. They
+    /// refer to the tree view, and hold all changes of each root type whose strings omit a change.
     pub patch: Vec<Value>,
 }
 
@@ -30,36 +35,56 @@ pub struct TextChange {
 }
 
 pub fn compare(from: State<'_>, to: State<'_>) -> Result<Comparison, DocumentError> {
-    let (from, to) = (roots(from)?, roots(to)?);
+    let (from, from_trees) = views(from)?;
+    let (to, to_trees) = views(to)?;
     let mut comparison = Comparison::default();
     for root in from.keys().chain(to.keys()).collect::<BTreeSet<_>>() {
-        let path = format!("/{}", token(root));
         match (from.get(root), to.get(root)) {
-            (Some(old), Some(new)) if old == new => {}
+            (old, new) if old == new => {}
             (None | Some(Value::String(_)), None | Some(Value::String(_))) => {
                 let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_owned();
                 let changes = text_changes(&text(from.get(root)), &text(to.get(root)));
                 comparison.texts.push((root.clone(), changes));
             }
-            (Some(old), Some(new)) => change(&path, old, new, &mut comparison.patch),
-            (None, Some(new)) => comparison.patch.push(json!({"op": "add", "path": path, "value": new})),
-            (Some(_), None) => comparison.patch.push(json!({"op": "remove", "path": path})),
+            (old, new) => change_root(&format!("/{}", token(root)), old, new, &mut comparison.patch),
+        }
+    }
+    for root in from_trees.keys().chain(to_trees.keys()).collect::<BTreeSet<_>>() {
+        let (old, new) = (from_trees.get(root), to_trees.get(root));
+        let has_other_formats = || formats::differ(old.unwrap_or_default(), new.unwrap_or_default());
+        if old != new && (from.get(root) == to.get(root) || has_other_formats()) {
+            change_root(&format!("/{TREE}/{}", token(root)), old, new, &mut comparison.patch);
         }
     }
     Ok(comparison)
 }
 
-/// Returns the root types as JSON. Omits empty root types, because Yjs does not record whether they are maps, arrays or
-/// texts.
-fn roots(state: State<'_>) -> Result<Map<String, Value>, DocumentError> {
-    let Value::Object(mut roots) = to_json(state.base, state.tail)? else { return Ok(Map::new()) };
+type RootTypes = Map<String, Value>;
+
+/// Returns the root types in the plain view and in the tree view.
+fn views(state: State<'_>) -> Result<(RootTypes, RootTypes), DocumentError> {
+    let (plain, tree) = view::both(state.base, state.tail)?;
+    Ok((non_empty_roots(plain), non_empty_roots(tree)))
+}
+
+/// Omits empty root types, because Yjs does not record whether they are maps, arrays or texts.
+fn non_empty_roots(document: Value) -> RootTypes {
+    let Value::Object(mut roots) = document else { return Map::new() };
     roots.retain(|_, value| match value {
         Value::Array(elements) => !elements.is_empty(),
         Value::Object(entries) => !entries.is_empty(),
         Value::String(text) => !text.is_empty(),
         _ => true,
     });
-    Ok(roots)
+    roots
+}
+
+fn change_root(path: &str, old: Option<&Value>, new: Option<&Value>, patch: &mut Vec<Value>) {
+    match (old, new) {
+        (Some(old), Some(new)) => change(path, old, new, patch),
+        (None, Some(new)) => patch.push(json!({"op": "add", "path": path, "value": new})),
+        (_, None) => patch.push(json!({"op": "remove", "path": path})),
+    }
 }
 
 fn text_changes(old: &str, new: &str) -> Vec<TextChange> {

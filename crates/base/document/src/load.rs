@@ -43,6 +43,8 @@ pub enum DocumentError {
     Incomplete,
     #[error("the document is nested deeper than {limit} levels; read it with a Yjs library")]
     TooDeep { limit: usize },
+    #[error("the formats in the document's tree take more than {limit_bytes} bytes; read it with a Yjs library")]
+    TooManyFormats { limit_bytes: usize },
     #[error(transparent)]
     Panicked(#[from] Panicked),
 }

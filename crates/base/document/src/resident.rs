@@ -120,13 +120,14 @@ impl Resident {
     }
 
     /// Returns the value at a JSON Pointer in the result of [`to_json`](crate::to_json), and renders nothing else.
+    /// A pointer that starts with `/$tree` selects from the tree view, which has formats and embeds.
     ///
     /// # Panics
     ///
     /// Panics if the document has not caught up since its last change.
     pub fn json(&self, pointer: &str) -> Result<Option<Value>, DocumentError> {
         assert!(matches!(self.state, State::Current), "the document has a change that may not be stored");
-        Ok(self.loaded.read(|txn| view::pointer::find(txn, &self.roots, pointer))?)
+        self.loaded.read(|txn| view::pointer::find(txn, &self.roots, pointer))?
     }
 
     pub fn client(&self) -> Option<YjsClient> {

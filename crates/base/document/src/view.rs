@@ -1,39 +1,54 @@
 //! Renders a document as JSON, for users and tools without a Yjs library.
 //!
+//! This is the plain view, in which texts and XML are strings. `rich` renders the tree view, which omits nothing.
+//!
 //! Updates do not record the kind of a root type (such as map, array or text), so it is inferred from the content
 //! ([`root`]). Nested types do record their kind. Rendering is recursive, and its depth is bounded by
 //! `MAX_NESTED_TYPES` for shared types and by `MAX_UPDATE_NESTING` for values.
 
 pub mod number;
 pub(crate) mod pointer;
-
-use std::fmt::Write;
+pub(crate) mod rich;
+mod runs;
+mod xml;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use serde_json::{Map, Value};
 use yrs::branch::BranchPtr;
-use yrs::types::text::YChange;
-use yrs::{
-    Any, Array, ArrayRef, GetString, Map as _, MapRef, Out, ReadTxn, Text, TextRef, Xml, XmlElementRef, XmlFragment,
-    XmlFragmentRef, XmlOut,
-};
+use yrs::types::text::{Diff, YChange};
+use yrs::{Any, Array, ArrayRef, GetString, Map as _, MapRef, Out, ReadTxn, Text, TextRef};
 
 use crate::emptied::Roots;
-use crate::load::{DocumentError, Pieces};
+use crate::load::{DocumentError, Loaded, Pieces};
 
 /// Returns the document as a JSON object with one entry per root type.
 ///
 /// A map becomes an object, an array stays an array, and text and XML become strings. A root type that has both map
-/// entries and list elements becomes `{"attributes": …, "children": …}`. Embeds in text are omitted. Bytes become
-/// base64, and a subdocument becomes `{"guid": …}`. Non-finite numbers and `undefined` become null.
+/// entries and list elements becomes `{"attributes": …, "children": …}`. Formats and embeds of a `Y.Text` are
+/// omitted. Bytes become base64, and a subdocument becomes `{"guid": …}`. Non-finite numbers and `undefined` become
+/// null.
 ///
 /// A root type whose content has all been deleted becomes `{}` if it was a map, and `[]` otherwise.
 pub fn to_json(base: Option<&[u8]>, tail: &[Bytes]) -> Result<Value, DocumentError> {
+    let (loaded, roots) = load(base, tail)?;
+    Ok(loaded.read(|txn| document(txn, &roots))?)
+}
+
+/// Returns the plain view and the tree view of a document.
+pub(crate) fn both(base: Option<&[u8]>, tail: &[Bytes]) -> Result<(Value, Value), DocumentError> {
+    let (loaded, roots) = load(base, tail)?;
+    loaded.read(|txn| {
+        let tree = rich::Renderer::new(txn, &roots).document()?;
+        Ok((document(txn, &roots), tree))
+    })?
+}
+
+fn load(base: Option<&[u8]>, tail: &[Bytes]) -> Result<(Loaded, Roots), DocumentError> {
     let loaded = Pieces::read(base, tail)?.load(|_| ())?;
     let mut roots = Roots::default();
     base.into_iter().chain(tail.iter().map(Bytes::as_ref)).try_for_each(|update| roots.add(update))?;
-    Ok(loaded.read(|txn| document(txn, &roots))?)
+    Ok((loaded, roots))
 }
 
 fn document(txn: &impl ReadTxn, roots: &Roots) -> Value {
@@ -45,7 +60,11 @@ fn document(txn: &impl ReadTxn, roots: &Roots) -> Value {
 }
 
 fn named_root(name: &str, branch: BranchPtr, txn: &impl ReadTxn, roots: &Roots) -> Value {
-    match root(branch, txn) {
+    with_kind_if_empty(root(branch, txn), name, roots)
+}
+
+fn with_kind_if_empty(root: Value, name: &str, roots: &Roots) -> Value {
+    match root {
         Value::Array(elements) if elements.is_empty() && roots.is_map(name) => Value::Object(Map::new()),
         other => other,
     }
@@ -57,7 +76,7 @@ pub fn has_entries(map: &MapRef, txn: &impl ReadTxn) -> bool {
 }
 
 /// Renders a root type as JSON, and infers its kind from its content. A root type with keys is a map, one with strings
-/// is a text, and one with XML nodes is XML. Any other is an array.
+/// is a text, and one with only XML nodes is XML. Any other is an array.
 pub fn root(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
     let map = MapRef::from(branch);
     if !has_entries(&map, txn) {
@@ -80,13 +99,15 @@ fn sequence(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
     let pieces = text.diff(txn, YChange::identity);
     if pieces.iter().any(|piece| is_text(&piece.insert)) {
         Value::String(text.get_string(txn))
-    } else if pieces.iter().any(|piece| is_xml(&piece.insert)) {
-        let mut xml = String::new();
-        children(&XmlFragmentRef::from(branch), txn, &mut xml);
-        Value::String(xml)
+    } else if is_only_xml(&pieces, branch) {
+        xml::nodes(branch, txn)
     } else {
         array(&ArrayRef::from(branch), txn)
     }
+}
+
+fn is_only_xml(pieces: &[Diff<YChange>], branch: BranchPtr) -> bool {
+    !pieces.is_empty() && pieces.len() == branch.len() as usize && pieces.iter().all(|piece| is_xml(&piece.insert))
 }
 
 /// True if a chunk returned by yrs's `diff` is a string or an embed.
@@ -104,9 +125,7 @@ pub fn value(out: Out, txn: &impl ReadTxn) -> Value {
         Out::YText(text) => Value::String(text.get_string(txn)),
         Out::YArray(elements) => nested_array_to_json(&elements, txn),
         Out::YMap(entries) => object(&entries, txn),
-        Out::YXmlElement(node) => xml(XmlOut::Element(node), txn),
-        Out::YXmlText(node) => xml(XmlOut::Text(node), txn),
-        Out::YXmlFragment(node) => xml(XmlOut::Fragment(node), txn),
+        Out::YXmlElement(_) | Out::YXmlText(_) | Out::YXmlFragment(_) => xml::node(out, txn),
         Out::YDoc(doc) => Value::Object(Map::from_iter([("guid".to_owned(), Value::String(doc.guid().to_string()))])),
         Out::UndefinedRef(branch) => root(branch, txn),
     }
@@ -118,10 +137,11 @@ fn nested_array_to_json(elements: &ArrayRef, txn: &impl ReadTxn) -> Value {
     sequence(BranchPtr::from(elements.as_ref()), txn)
 }
 
-/// True if a nested Yjs array contains no text or XML. Only such an array is rendered as a JSON array.
-pub fn array_has_no_text_or_xml(elements: &ArrayRef, txn: &impl ReadTxn) -> bool {
-    let pieces = TextRef::from(BranchPtr::from(elements.as_ref())).diff(txn, YChange::identity);
-    !pieces.iter().any(|piece| is_text(&piece.insert) || is_xml(&piece.insert))
+/// True if a nested Yjs array is rendered as a JSON array: it contains no text, and not only XML.
+pub fn is_json_array(elements: &ArrayRef, txn: &impl ReadTxn) -> bool {
+    let branch = BranchPtr::from(elements.as_ref());
+    let pieces = TextRef::from(branch).diff(txn, YChange::identity);
+    !pieces.iter().any(|piece| is_text(&piece.insert)) && !is_only_xml(&pieces, branch)
 }
 
 fn array(elements: &ArrayRef, txn: &impl ReadTxn) -> Value {
@@ -141,42 +161,5 @@ pub fn plain(any: &Any) -> Value {
         Any::Buffer(bytes) => Value::String(BASE64_STANDARD.encode(bytes)),
         Any::Array(elements) => Value::Array(elements.iter().map(plain).collect()),
         Any::Map(entries) => Value::Object(entries.iter().map(|(key, any)| (key.clone(), plain(any))).collect()),
-    }
-}
-
-fn xml(node: XmlOut, txn: &impl ReadTxn) -> Value {
-    let mut text = String::new();
-    write_xml(node, txn, &mut text);
-    Value::String(text)
-}
-
-/// Prints XML as Yjs does: attributes sorted by name, and no escaping.
-fn write_xml(node: XmlOut, txn: &impl ReadTxn, text: &mut String) {
-    match node {
-        XmlOut::Element(element) => write_element(&element, txn, text),
-        XmlOut::Fragment(fragment) => children(&fragment, txn, text),
-        XmlOut::Text(node) => text.push_str(&node.get_string(txn)),
-    }
-}
-
-fn write_element(element: &XmlElementRef, txn: &impl ReadTxn, text: &mut String) {
-    let tag = element.try_tag().cloned().unwrap_or_default();
-    let _ = write!(text, "<{tag}");
-    let mut attributes: Vec<_> = element.attributes(txn).collect();
-    attributes.sort_by(|one, other| one.0.cmp(other.0));
-    for (name, attribute) in attributes {
-        let _ = match value(attribute, txn) {
-            Value::String(string) => write!(text, " {name}=\"{string}\""),
-            other => write!(text, " {name}=\"{other}\""),
-        };
-    }
-    text.push('>');
-    children(element, txn, text);
-    let _ = write!(text, "</{tag}>");
-}
-
-fn children(parent: &impl XmlFragment, txn: &impl ReadTxn, text: &mut String) {
-    for child in parent.children(txn) {
-        write_xml(child, txn, text);
     }
 }

@@ -76,7 +76,7 @@ pub fn copied(out: &Out, txn: &impl ReadTxn) -> In {
         Out::YMap(map) => In::Map(map.iter(txn).map(|(key, value)| (key, copied(&value, txn))).collect::<MapPrelim>()),
         // Copy an array element by element only if it contains no text. An array that contains text falls through to
         // the last match arm, which copies it as a string.
-        Out::YArray(array) if view::array_has_no_text_or_xml(array, txn) => {
+        Out::YArray(array) if view::is_json_array(array, txn) => {
             In::Array(array.iter(txn).map(|element| copied(&element, txn)).collect::<ArrayPrelim>())
         }
         Out::Any(_) | Out::YText(_) | Out::YXmlElement(_) | Out::YXmlFragment(_) | Out::YXmlText(_) => {

@@ -4,11 +4,28 @@ use serde_json::Value;
 use yrs::branch::BranchPtr;
 use yrs::{Any, Array, ArrayRef, BranchID, Map, MapRef, Out, ReadTxn};
 
-use super::{array_has_no_text_or_xml, document, has_entries, named_root, value};
+use super::rich::{Renderer, TREE};
+use super::{document, has_entries, is_json_array, named_root, value};
 use crate::emptied::Roots;
+use crate::load::DocumentError;
 
-/// Returns what `pointer` selects in the JSON of the whole document.
-pub fn find(txn: &impl ReadTxn, roots: &Roots, pointer: &str) -> Option<Value> {
+/// Returns what `pointer` selects in the JSON of the whole document, or below [`TREE`] in its tree view. A root type
+/// of that name hides the tree view.
+pub fn find(txn: &impl ReadTxn, roots: &Roots, pointer: &str) -> Result<Option<Value>, DocumentError> {
+    match split(pointer) {
+        Some((name, rest)) if name == TREE && BranchID::get_root(txn, TREE).is_none() => in_tree(txn, roots, rest),
+        _ => Ok(in_plain_view(txn, roots, pointer)),
+    }
+}
+
+fn in_tree(txn: &impl ReadTxn, roots: &Roots, pointer: &str) -> Result<Option<Value>, DocumentError> {
+    let mut renderer = Renderer::new(txn, roots);
+    let Some((name, rest)) = split(pointer) else { return renderer.document().map(Some) };
+    let Some(root) = BranchID::get_root(txn, name.as_str()) else { return Ok(None) };
+    Ok(renderer.root(&name, root)?.pointer_mut(rest).map(Value::take))
+}
+
+fn in_plain_view(txn: &impl ReadTxn, roots: &Roots, pointer: &str) -> Option<Value> {
     if pointer.is_empty() {
         return Some(document(txn, roots));
     }
@@ -21,7 +38,7 @@ pub fn find(txn: &impl ReadTxn, roots: &Roots, pointer: &str) -> Option<Value> {
     while let Some((token, after)) = split(rest) {
         found = match &found {
             Out::YMap(map) => map.get(txn, &token)?,
-            Out::YArray(array) if array_has_no_text_or_xml(array, txn) => array.iter(txn).nth(index(&token)?)?,
+            Out::YArray(array) if is_json_array(array, txn) => array.iter(txn).nth(index(&token)?)?,
             Out::Any(Any::Map(entries)) => Out::Any(entries.get(&token)?.clone()),
             Out::Any(Any::Array(elements)) => Out::Any(elements.get(index(&token)?)?.clone()),
             _ => return value(found, txn).pointer_mut(rest).map(Value::take),

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use conclave_document::compare::{Comparison, TextChange};
-use conclave_document::{Replica, State, compare, to_json};
+use conclave_document::{Replica, Resident, State, compare, to_json};
 use conclave_types::YjsClient;
 use serde_json::{Value, json};
 
@@ -27,7 +27,7 @@ fn held(updates: &[Bytes]) -> Value {
 
 /// Applies the differences in `comparison` to a document's JSON, as a client would. Applies the text changes at their
 /// UTF-16 positions first, and then the JSON Patch.
-fn follow(mut json: Value, comparison: &Comparison) -> Value {
+pub fn follow(mut json: Value, comparison: &Comparison) -> Value {
     for (root, changes) in &comparison.texts {
         let mut text: Vec<u16> = json[root].as_str().unwrap_or_default().encode_utf16().collect();
         for TextChange { at, deleted, inserted } in changes {
@@ -53,7 +53,11 @@ fn applying_the_reported_differences_to_the_old_document_gives_the_new_one() {
         for from in states {
             for to in states {
                 let comparison = differences(from, to);
-                assert_eq!(follow(held(from), &comparison), held(to), "seed {seed}: {comparison:?}");
+                let mut old = held(from);
+                old["$tree"] = Resident::load(None, from, None).unwrap().json("/$tree").unwrap().unwrap();
+                let mut new = follow(old, &comparison);
+                new.as_object_mut().unwrap().remove("$tree");
+                assert_eq!(new, held(to), "seed {seed}: {comparison:?}");
                 assert!(from != to || comparison == Comparison::default());
             }
         }

@@ -7,6 +7,7 @@ mod change;
 mod clients;
 mod compare;
 mod convergence;
+mod editors;
 mod mutation;
 mod nesting;
 mod numbers;

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use conclave_document::{
-    DocumentError, MAX_NESTED_TYPES, MAX_REPLICA_NESTING, Replica, ReplicaError, UpdateError, admit, compact, to_json,
-    with_large_stack,
+    DocumentError, MAX_NESTED_TYPES, MAX_REPLICA_NESTING, Replica, ReplicaError, State, UpdateError, admit, compact,
+    compare, to_json, with_large_stack,
 };
 use conclave_types::{Clocks, YjsClient};
 
@@ -81,6 +81,24 @@ fn depth(base: Option<&[u8]>, tail: &[Bytes]) -> usize {
         let json = to_json(base, tail).expect("shows").to_string();
         json.bytes().filter(|byte| *byte == b'[').count()
     })
+}
+
+#[test]
+fn xml_texts_nested_up_to_the_limit_are_read_and_compared() {
+    const XML_TEXT: u8 = 6;
+    on_a_small_stack(|| {
+        let xml_text = |clock| {
+            let mut update = nested(clock, 1).to_vec();
+            let type_at = update.len() - 2;
+            update[type_at] = XML_TEXT;
+            Bytes::from(update)
+        };
+        let tail: Vec<Bytes> = (0..MAX_NESTED_TYPES as u64).map(xml_text).collect();
+        let xml = to_json(None, &tail).expect("shows");
+        assert_eq!(xml["t"].as_str().map(|xml| xml.matches("<text>").count()), Some(MAX_NESTED_TYPES - 1));
+        let (from, to) = (State { base: None, tail: &tail[..tail.len() - 1] }, State { base: None, tail: &tail });
+        assert_eq!(with_large_stack(|| compare(from, to).expect("compares").texts.len()), 1);
+    });
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests the JSON rendering of documents.
 
 use bytes::Bytes;
-use conclave_document::to_json;
+use conclave_document::{DocumentError, Resident, to_json};
 use serde_json::json;
 use yrs::types::Attrs;
 use yrs::{
@@ -10,10 +10,13 @@ use yrs::{
 };
 
 fn shown(edit: impl FnOnce(&mut TransactionMut<'_>)) -> serde_json::Value {
+    to_json(None, &[update(edit)]).expect("shows")
+}
+
+fn update(edit: impl FnOnce(&mut TransactionMut<'_>)) -> Bytes {
     let doc = Doc::new();
     edit(&mut doc.transact_mut());
-    let update = doc.transact().encode_state_as_update_v1(&StateVector::default());
-    to_json(None, &[Bytes::from(update)]).expect("shows")
+    doc.transact().encode_state_as_update_v1(&StateVector::default()).into()
 }
 
 #[test]
@@ -53,6 +56,28 @@ fn xml_root_element_renders_as_json_with_attributes_and_children() {
         txn.get_or_insert_xml_fragment("root").push_back(txn, XmlElementPrelim::empty("p"));
     });
     assert_eq!(json, json!({"root": {"attributes": {"class": "wide"}, "children": "<p></p>"}}));
+}
+
+#[test]
+fn tree_view_that_repeats_a_large_format_too_often_is_refused() {
+    let update = update(|txn| {
+        let text = txn.get_or_insert_text("text");
+        text.insert_with_attributes(txn, 0, "ab", Attrs::from([("note".into(), "x".repeat(1 << 20).into())]));
+        for _ in 0..300 {
+            text.insert_embed(txn, 1, Any::Bool(true));
+        }
+    });
+    let document = Resident::load(None, &[update], None).unwrap();
+    assert_eq!(document.json("/$tree/text"), Err(DocumentError::TooManyFormats { limit_bytes: 256 << 20 }));
+    assert_eq!(document.json("/text"), Ok(Some(json!("ab"))));
+}
+
+#[test]
+fn root_type_with_the_name_of_the_tree_view_is_still_read() {
+    let update = update(|txn| {
+        txn.get_or_insert_map("$tree").insert(txn, "a", "b");
+    });
+    assert_eq!(Resident::load(None, &[update], None).unwrap().json("/$tree/a"), Ok(Some(json!("b"))));
 }
 
 #[test]

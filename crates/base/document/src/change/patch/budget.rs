@@ -25,7 +25,7 @@ impl Budget {
             Out::YMap(map) => {
                 map.iter(txn).try_for_each(|(_, entry)| self.deduct_size_of_formats_and_embeds(&entry, txn))
             }
-            Out::YArray(array) if view::array_has_no_text_or_xml(array, txn) => {
+            Out::YArray(array) if view::is_json_array(array, txn) => {
                 array.iter(txn).try_for_each(|element| self.deduct_size_of_formats_and_embeds(&element, txn))
             }
             Out::YText(text) => self.deduct_text_formats_and_embeds(text, txn),

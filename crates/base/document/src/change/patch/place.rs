@@ -7,6 +7,7 @@ use yrs::{Array, ArrayRef, Map, MapRef, Out, WriteTxn};
 use super::{Done, Patcher};
 use crate::change::shape::{Shape, branch, shape_of_root};
 use crate::view;
+use crate::view::rich::TREE;
 
 /// The location that a path refers to: a root type, a map entry or an array element.
 pub enum Place {
@@ -38,6 +39,9 @@ impl Patcher<'_, '_> {
         let Some((root, rest)) = tokens.split_first() else {
             return Err(self.invalid(field, "names the whole document; name a root type, as in /text"));
         };
+        if root == TREE && branch(self.txn, root).is_none() {
+            return Err(self.invalid(field, "names the tree view, which is only read; name a root type, as in /text"));
+        }
         let Some((last, between)) = rest.split_last() else { return Ok(Place::Root(root.clone())) };
         let mut shape = self.root(root, &rest[0]);
         for token in between {
