@@ -34,9 +34,14 @@ impl From<object_store::Error> for ObjectError {
             _ if text.contains("NoSuchBucket") => ObjectError::Refused("the bucket does not exist".into()),
             _ if text.contains(trust::SUBJECT) => ObjectError::Refused(text),
             (object_store::Error::NotFound { .. }, _) => ObjectError::NotFound,
-            // Amazon reports a stalled upload with the status 400.
-            (_, Some(400..=407 | 410..=428 | 501)) if !text.contains("RequestTimeout") => ObjectError::Refused(text),
+            (_, Some(status)) if is_final(status, &text) => ObjectError::Refused(text),
             _ => ObjectError::Failed(text),
         }
     }
+}
+
+/// True if the store would refuse the same request again.
+pub fn is_final(status: u16, text: &str) -> bool {
+    // Amazon reports a stalled upload with the status 400.
+    matches!(status, 400..=407 | 410..=428 | 501) && !text.contains("RequestTimeout")
 }

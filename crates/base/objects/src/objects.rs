@@ -1,5 +1,8 @@
 //! Puts, gets, lists and deletes objects, each request within a time limit.
 
+pub mod locks;
+pub mod versions;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,9 +11,10 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
+use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
 
-use crate::{ObjectError, OpenError, StoreUrl, settings};
+use crate::bucket::Bucket;
+use crate::{ObjectError, OpenError, StoreUrl, Version, settings};
 
 /// Time limit of one request with its retries. It suits objects of a few MiB.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,14 +38,15 @@ struct Clients {
     other: Box<dyn ObjectStore>,
     /// True once the store has taken a write only with a checksum, as a bucket with Object Lock does.
     needs_checksums: AtomicBool,
+    bucket: Bucket,
 }
 
 impl Objects {
     /// Takes endpoint, region and credentials from the `AWS_*` variables in `environment`. Makes no request.
     pub fn open(url: &StoreUrl, environment: &[(String, String)]) -> Result<Objects, OpenError> {
-        let [usual, other] =
-            settings::clients(url, environment)?.map(|client| PrefixStore::new(client, url.prefix.as_str()));
-        Ok(Objects::over(Box::new(usual), Box::new(other)))
+        let (bucket, other) = settings::clients(url, environment)?;
+        let [usual, other] = [bucket.client.clone(), other].map(|client| PrefixStore::new(client, url.prefix.as_str()));
+        Ok(Objects::over(Box::new(usual), Box::new(other), bucket))
     }
 
     /// Lets a transfer take as long as it makes progress.
@@ -52,7 +57,7 @@ impl Objects {
 
     /// Creates or replaces an object, completely or not at all.
     pub async fn put(&self, key: &str, data: Bytes) -> Result<(), ObjectError> {
-        let Clients { usual, other, needs_checksums } = &*self.clients;
+        let Clients { usual, other, needs_checksums, .. } = &*self.clients;
         let path = Path::from(key);
         let transfer = Duration::from_secs(data.len() as u64 / MIN_BYTES_PER_SECOND);
         let limit = if self.is_line_slow { SILENCE_TIMEOUT + transfer } else { REQUEST_TIMEOUT };
@@ -69,8 +74,17 @@ impl Objects {
 
     /// Reads an object, or its first `max_bytes`.
     pub async fn get(&self, key: &str, max_bytes: usize) -> Result<Vec<u8>, ObjectError> {
+        self.read(key, GetOptions::default(), max_bytes).await
+    }
+
+    /// Like [`Objects::get`], for one of the [`Objects::versions`].
+    pub async fn get_version(&self, key: &str, version: &Version, max_bytes: usize) -> Result<Vec<u8>, ObjectError> {
+        self.read(key, GetOptions { version: Some(version.id.clone()), ..GetOptions::default() }, max_bytes).await
+    }
+
+    async fn read(&self, key: &str, options: GetOptions, max_bytes: usize) -> Result<Vec<u8>, ObjectError> {
         let read = async {
-            let found = self.in_time(self.clients.usual.get(&Path::from(key))).await?;
+            let found = self.in_time(self.clients.usual.get_opts(&Path::from(key), options)).await?;
             let mut data = Vec::with_capacity(found.meta.size.min(max_bytes as u64) as usize);
             let mut chunks = found.into_stream();
             while data.len() <= max_bytes
@@ -126,8 +140,11 @@ impl Objects {
         }
     }
 
-    fn over(usual: Box<dyn ObjectStore>, other: Box<dyn ObjectStore>) -> Objects {
-        Objects { clients: Arc::new(Clients { usual, other, needs_checksums: false.into() }), is_line_slow: false }
+    fn over(usual: Box<dyn ObjectStore>, other: Box<dyn ObjectStore>, bucket: Bucket) -> Objects {
+        Objects {
+            clients: Arc::new(Clients { usual, other, needs_checksums: false.into(), bucket }),
+            is_line_slow: false,
+        }
     }
 
     async fn describe(&self, prefix: &str, limit: usize) -> Result<Vec<ObjectMeta>, ObjectError> {
@@ -154,7 +171,11 @@ impl Objects {
     }
 
     async fn in_time<T>(&self, step: impl Future<Output = object_store::Result<T>>) -> Result<T, ObjectError> {
-        within(if self.is_line_slow { SILENCE_TIMEOUT } else { REQUEST_TIMEOUT }, step).await
+        within(self.time_limit(), step).await
+    }
+
+    fn time_limit(&self) -> Duration {
+        if self.is_line_slow { SILENCE_TIMEOUT } else { REQUEST_TIMEOUT }
     }
 }
 
@@ -175,11 +196,18 @@ async fn within<T, E: Into<ObjectError>>(
 mod tests {
     use super::*;
 
+    fn environment(endpoint: &str) -> [(String, String); 3] {
+        let variables = [("AWS_ENDPOINT_URL", endpoint), ("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")];
+        variables.map(|(name, value)| (name.to_owned(), value.to_owned()))
+    }
+
     #[tokio::test]
     async fn deleting_a_prefix_takes_all_its_objects_and_spares_longer_names() {
+        let (unused, _) = settings::clients(&"s3://bucket".parse().unwrap(), &environment("http://127.0.0.1")).unwrap();
         let objects = Objects::over(
             Box::<object_store::memory::InMemory>::default(),
             Box::<object_store::memory::InMemory>::default(),
+            unused,
         );
         for key in (0..600).map(|index| format!("room/1/{index}")).chain(["room/10/0".to_owned()]) {
             objects.put(&key, "data".into()).await.unwrap();
@@ -193,9 +221,7 @@ mod tests {
     async fn request_to_a_silent_store_times_out() {
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let endpoint = format!("http://{}", silent.local_addr().unwrap());
-        let variables = [("AWS_ENDPOINT_URL", &*endpoint), ("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")];
-        let environment = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let objects = Objects::open(&"s3://bucket".parse().unwrap(), &environment).unwrap();
+        let objects = Objects::open(&"s3://bucket".parse().unwrap(), &environment(&endpoint)).unwrap();
         assert_eq!(objects.put("a", "data".into()).await, Err(ObjectError::Timeout));
     }
 }

@@ -5,10 +5,13 @@ use std::str::FromStr;
 
 use object_store::RetryConfig;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
+use object_store::client::HttpClient;
 
+use crate::bucket::Bucket;
 use crate::transport::Transport;
 use crate::trust::Trust;
 
+const DEFAULT_REGION: &str = "us-east-1";
 /// Number of times that a failed request is repeated. Callers retry for longer.
 const RETRIES: usize = 2;
 /// The sets of variables that each name a source of credentials. Without one, `object_store` would silently use the
@@ -52,7 +55,7 @@ impl FromStr for StoreUrl {
 }
 
 /// Builds the usual client, and one that adds a checksum to each write and deletes objects one by one. Makes no request.
-pub fn clients(url: &StoreUrl, environment: &[(String, String)]) -> Result<[AmazonS3; 2], OpenError> {
+pub fn clients(url: &StoreUrl, environment: &[(String, String)]) -> Result<(Bucket, AmazonS3), OpenError> {
     let mut settings = HashMap::new();
     for (variable, value) in environment.iter().filter(|(variable, _)| variable.starts_with("AWS_")) {
         // A Kubernetes Secret that was made from a file often ends in a line break.
@@ -69,13 +72,17 @@ pub fn clients(url: &StoreUrl, environment: &[(String, String)]) -> Result<[Amaz
     }
     let builder =
         settings.into_iter().fold(AmazonS3Builder::new(), |builder, (key, text)| builder.with_config(key, text));
+    let region = builder.get_config_value(&Key::Region).unwrap_or_else(|| DEFAULT_REGION.to_owned());
+    let transport = Transport::new(Trust::new(environment))?;
     let usual = builder
+        .with_region(&region)
         .with_bucket_name(&url.bucket)
         .with_retry(RetryConfig { max_retries: RETRIES, ..RetryConfig::default() })
-        .with_http_connector(Transport::new(Trust::new(environment))?);
+        .with_http_connector(transport.clone());
     let other = usual.clone().with_checksum_algorithm(Checksum::SHA256).with_disable_bulk_delete(true);
     let build = |builder: AmazonS3Builder| builder.build().map_err(|error| OpenError::Refused(error.to_string()));
-    Ok([build(usual)?, build(other)?])
+    let prefix = if url.prefix.is_empty() { String::new() } else { format!("{}/", url.prefix) };
+    Ok((Bucket { client: build(usual)?, http: HttpClient::new(transport), region, prefix }, build(other)?))
 }
 
 /// Refuses the values that could not be part of a request.
@@ -108,7 +115,7 @@ mod tests {
     #[test]
     fn missing_credentials_and_invalid_variables_are_named() {
         let error = |variable: &str, value: &str| {
-            clients(&"s3://b".parse().unwrap(), &[(variable.into(), value.into())]).unwrap_err().to_string()
+            clients(&"s3://b".parse().unwrap(), &[(variable.into(), value.into())]).err().unwrap().to_string()
         };
         assert!(error("AWS_ACCESS_KEY_ID", "a").contains("AWS_SECRET_ACCESS_KEY"));
         assert_eq!(error("AWS_ENDPOINT_URL", "store:9000"), "AWS_ENDPOINT_URL must be an http:// or https:// URL");
