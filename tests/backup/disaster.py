@@ -121,6 +121,8 @@ def fill():
 def back_up_while_a_host_is_killed(hosts):
     with load() as acknowledged:
         as_written("daily", DAILY)
+        # New content keeps the next backup reading, and compresses to almost nothing.
+        fetch(f"{ORIGINAL}/v1/rooms/lab/files/zeros", "PUT", bytes(len(CONTENT)))
         before, leader = dict(acknowledged), conclave("leader --room lab")
         with suspended_backup():
             refused("backup prune --keep-last 1", "create` is running")

@@ -144,6 +144,26 @@ def test_next_backup_repairs_and_prune_waits_for_it(saved):
     saved.sh.refused("echo another token of a cluster >t; conclave backup verify --cluster-token-file t", "another cluster token")
 
 
+def test_skipped_content_has_the_parts_of_a_full_backup_and_is_read_again_if_one_is_lost(cluster):
+    def content():
+        return {part for part in (cluster.sh.folder / "backups/parts").glob("*/*") if part.stat().st_size > MIB // 8}
+
+    cluster.start(CONCLAVE_BACKUP_REPOSITORY="backups")
+    cluster.sh("conclave rooms create lab")
+    files = {"film": os.urandom(6 * MIB), "later": os.urandom(MIB)}
+    for path, data in files.items():
+        cluster.put("lab", path, data)
+        cluster.sh("conclave backup create; conclave backup prune --keep-last 1")
+    skipping = content()
+    cluster.sh("conclave backup create --full; conclave backup prune --keep-last 1")
+    assert content() == skipping
+    next(part for part in skipping if files["film"][3 * MIB :][:32] in part.read_bytes()).unlink()
+    cluster.sh("conclave backup create; conclave backup verify")
+    assert content() == skipping
+    cluster.restore()
+    assert cluster.files("lab") == files
+
+
 def test_lost_database_is_left_out_and_a_vanished_repository_is_noticed(cluster):
     cluster.start(CONCLAVE_BACKUP_REPOSITORY="backups")
     cluster.add_table_server()

@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import hashlib
+import json
 import os
 import ssl
 import urllib.request
@@ -80,6 +81,23 @@ def test_bucket_may_demand_checksums_forbid_deleting_and_lack_bulk_deletion(clus
     cluster.add_worker()
     cluster.sh("conclave rooms delete lab")
     until("the deletion of the objects", lambda: all("doctor" in key for key in store.under("files/")))
+
+
+def test_bucket_that_demands_checksums_and_hides_its_locks_gets_every_part_again(cluster, store):
+    def protect(request):
+        if request.command == "PUT" and "x-amz-checksum-sha256" not in request.headers:
+            return 400
+        return hide(request)
+
+    def hide(request):
+        return 403 if "retention" in request.path else None
+
+    cluster.sh("conclave backup create")
+    store.refuse = hide
+    done = cluster.sh.attempt("conclave backup create --output json")
+    assert json.loads(done.stdout)["written_bytes"] < MIB and "reused parts keep their old locks" in done.stderr
+    store.refuse = protect
+    assert cluster.sh.json("conclave backup create")["written_bytes"] > len(FILM)
 
 
 def test_checksums_hold_over_http_and_a_lost_object_stops_only_its_file(cluster, store):

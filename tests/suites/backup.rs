@@ -3,7 +3,7 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use conclave_tests::checkout;
 use conclave_tests::cluster::binary;
 use conclave_tests::node::{Kit, report_skipped, test_name};
@@ -11,6 +11,8 @@ use conclave_tests::object_store::{self, ObjectStore};
 use conclave_tests::site::{Need, enclosed};
 use tokio::process::Command;
 
+/// Environment variable with the path of the program `minio`.
+const MINIO: &str = "CONCLAVE_MINIO";
 const WITHIN: Duration = Duration::from_secs(180);
 
 #[test]
@@ -24,6 +26,14 @@ fn backups_in_a_folder_and_in_an_object_store_survive_faults_and_restore_as_the_
         tokio::try_join!(run("disaster.py"), store.wait_until_ready())?;
         run("objects.py").await
     });
+}
+
+#[test]
+fn locked_bucket_keeps_the_newest_backup_whatever_its_credential_deletes() {
+    if let Err(missing) = std::env::var(MINIO).context("MinIO is not installed; `cargo xtask test` installs it") {
+        return report_skipped(&test_name(), &missing);
+    }
+    enclosed(&[Need::Isolation], WITHIN, || run("locked.py"));
 }
 
 async fn run(script: &str) -> Result<()> {

@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::cargo::{self, Cargo};
 use crate::packages::{self, CHART, MESHAGENT, OPENAPI, Pins};
-use crate::programs::{GRPCURL, GRPCURL_VARIABLE, SEAWEEDFS_VARIABLE, seaweedfs};
+use crate::programs::{GRPCURL, GRPCURL_VARIABLE, MINIO_VARIABLE, SEAWEEDFS_VARIABLE, minio, seaweedfs};
 use crate::quick_build::QuickBuild;
 use crate::scale::small_or_full;
 use crate::{checkout, clients, released, setup};
@@ -28,6 +28,7 @@ enum Need<'a> {
     Pinned(&'static Pins),
     Grpcurl,
     SeaweedFs,
+    Minio,
     ExampleClients,
     Release,
     /// A Debian package that [`setup`] lists.
@@ -69,6 +70,7 @@ impl Need<'_> {
         Ok(match name {
             "grpcurl" => Need::Grpcurl,
             "seaweedfs" => Need::SeaweedFs,
+            "minio" => Need::Minio,
             "clients" => Need::ExampleClients,
             "release" => Need::Release,
             _ if setup::lists(name) => Need::System(name),
@@ -81,7 +83,7 @@ impl Need<'_> {
             Need::Pinned(_) => &["nodejs", "python3-venv"],
             Need::ExampleClients => &["nodejs", "python3-venv", "protobuf-compiler"],
             Need::System(package) => std::slice::from_ref(package),
-            Need::Grpcurl | Need::SeaweedFs | Need::Release => &[],
+            Need::Grpcurl | Need::SeaweedFs | Need::Minio | Need::Release => &[],
         }
     }
 
@@ -91,6 +93,7 @@ impl Need<'_> {
             Need::Pinned(pins) => Vec::from_iter(pins.found(root, tools).map(|folder| at(pins.variable, folder))),
             Need::Grpcurl => vec![at(GRPCURL_VARIABLE, GRPCURL.installed(tools)?)],
             Need::SeaweedFs => vec![at(SEAWEEDFS_VARIABLE, seaweedfs(tools)?)],
+            Need::Minio => vec![at(MINIO_VARIABLE, minio(tools)?)],
             Need::ExampleClients => vec![at(clients::VARIABLE, clients::built(root, tools)?)],
             Need::Release => {
                 let programs = released::quick_programs(&QuickBuild::set_up(Cargo::find()?)?)?;

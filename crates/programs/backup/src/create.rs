@@ -1,12 +1,13 @@
 //! Takes a backup of a running cluster.
 //!
 //! ```text
-//! tell the cluster ─► lock ─► snapshot ─► new parts and index ─► sync ─► manifest ─► record the success
+//! tell the cluster ─► lock ─► snapshot ─► new parts and index ─► sync ─► manifest ─► Object Lock ─► record the success
 //! ```
 //! A failure leaves only parts without a manifest, which the next backup reuses and a prune deletes.
 //! A backup that lacks a group is *partial*, and is not recorded as a success.
 
 mod copy;
+mod locking;
 mod predecessor;
 
 use std::path::PathBuf;
@@ -30,6 +31,7 @@ use crate::snapshot::HostLost;
 use crate::store::Store;
 use crate::verify::{self, Share};
 use crate::{Manifest, Repository};
+use locking::Locking;
 use predecessor::Predecessor;
 
 const BACKUP_LEVEL: FeatureLevel = FeatureLevel(3);
@@ -55,7 +57,7 @@ pub struct Creation {
     pub objects: Option<Objects>,
     /// Limit on reading from the hosts and from `objects`; not 0.
     pub bytes_per_second: u64,
-    /// True to write the parts that the repository already has again, which repairs them.
+    /// True to read all records and to write the parts that the repository already has again, which repairs them.
     pub is_full: bool,
     pub accepts_missing_objects: bool,
     /// True to start again where the cluster's backups have vanished.
@@ -87,7 +89,7 @@ impl Creation {
                 note("notice: the cluster cannot record that a backup runs; going on");
             }
             let result = tokio::select! {
-                result = Box::pin(self.write_under_lock(&room)) => result,
+                result = Box::pin(self.write(&room)) => result,
                 never = Box::pin(keep_announcing(&room, &running, is_announced)) => match never {},
             };
             let mut transaction = Transaction::default();
@@ -105,11 +107,19 @@ impl Creation {
             }
             // If this fails, the announcement expires by itself.
             let _ = timeout(RECORD_WITHIN, Box::pin(transaction.commit(&room))).await;
-            result.context("no backup was made")
+            result
         })
     }
 
-    async fn write_under_lock(&self, room: &Room) -> Result<Manifest> {
+    async fn write(&self, room: &Room) -> Result<Manifest> {
+        let (backup, locking) = Box::pin(self.write_under_lock(room)).await.context("no backup was made")?;
+        let locked = self.stop.run_until_cancelled(Box::pin(locking.finish(&self.repository, &backup))).await;
+        let unlocked = || format!("backup {} is complete, but some of its parts are not locked as long", backup.id());
+        locked.context("interrupted").flatten().with_context(unlocked)?;
+        Ok(backup)
+    }
+
+    async fn write_under_lock(&self, room: &Room) -> Result<(Manifest, Locking)> {
         let Repository { store, .. } = &self.repository;
         let prepare = async {
             Box::pin(self.check_not_vanished(room)).await?;
@@ -119,7 +129,8 @@ impl Creation {
         let predecessor = self.stop.run_until_cancelled(Box::pin(prepare)).await.context("interrupted")??;
         let lock = Lock::new(store, "create")?;
         let work = async {
-            let backup = self.copy_until_complete(&predecessor).await?;
+            let locking = Box::pin(Locking::find(&self.repository, &lock.file())).await?;
+            let backup = self.copy_until_complete(&predecessor, locking).await?;
             store.sync("parts").await?;
             Box::pin(self.check(&backup)).await?;
             lock.check()?;
@@ -127,7 +138,7 @@ impl Creation {
                 self.repository.write(format!("{folder}/{}", backup.id()), serde_json::to_vec(&backup)?).await?;
                 store.sync(folder).await?;
             }
-            Ok(backup)
+            Ok((backup, locking))
         };
         lock.hold(&self.stop, Box::pin(work)).await
     }
@@ -150,7 +161,7 @@ impl Creation {
     fn place_key(&self) -> String {
         let place = match &self.repository.store {
             Store::Folder(folder) => std::path::absolute(folder).unwrap_or_default(),
-            Store::Objects(..) => PathBuf::new(),
+            Store::Objects(..) | Store::Past(_) => PathBuf::new(),
         };
         format!("backup/places/{}/{:08x}", self.table.cluster, crc32c::crc32c(place.as_os_str().as_encoded_bytes()))
     }
@@ -173,12 +184,12 @@ impl Creation {
         Ok(())
     }
 
-    async fn copy_until_complete(&self, predecessor: &Predecessor) -> Result<Manifest> {
+    async fn copy_until_complete(&self, predecessor: &Predecessor, locking: Locking) -> Result<Manifest> {
         let mut table = self.table.clone();
         let written = Default::default();
         let mut attempts = 1;
         loop {
-            match Box::pin(copy::run(self, &mut table, predecessor, &written)).await {
+            match Box::pin(copy::run(self, &mut table, predecessor, locking, &written)).await {
                 Err(error) if error.is::<HostLost>() && attempts < MAX_ATTEMPTS => {
                     note(&format!("notice: {error:#}; continuing with a new snapshot"));
                     attempts += 1;

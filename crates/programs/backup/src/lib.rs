@@ -20,6 +20,7 @@ mod databases;
 mod folder;
 mod index;
 mod lock;
+mod past;
 mod seal;
 mod snapshot;
 mod store;

@@ -56,6 +56,15 @@ impl<'a> Lock<'a> {
         Ok(())
     }
 
+    /// Returns the name of the lock's newest file.
+    pub fn file(&self) -> String {
+        self.file_at(self.renewed_ms.get())
+    }
+
+    fn file_at(&self, time_ms: u64) -> String {
+        format!("locks/{}-{}", self.owner, time_ms + LIFETIME_MS)
+    }
+
     async fn release(&self) -> Result<()> {
         for name in self.store.list("locks").await?.iter().filter(|name| name.starts_with(&self.owner)) {
             if self.store.delete(&format!("locks/{name}")).await.is_err() {
@@ -76,7 +85,7 @@ impl<'a> Lock<'a> {
 
     async fn renew(&self) -> Result<()> {
         let now = now_ms();
-        self.store.put(&format!("locks/{}-{}", self.owner, now + LIFETIME_MS), Default::default()).await?;
+        self.store.put(&self.file_at(now), Default::default()).await?;
         self.check()?;
         self.renewed_ms.set(now);
         let names = BTreeSet::from_iter(self.store.list("locks").await?);

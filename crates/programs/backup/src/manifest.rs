@@ -56,6 +56,8 @@ pub enum Entry {
         last: String,
         #[serde(flatten)]
         part: Part,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        settled: Option<Settled>,
     },
     /// An object of a file. The key lacks the cluster's prefix.
     Object {
@@ -79,6 +81,17 @@ pub struct Part {
     /// Id of a second file with the same content, if many rooms depend on that content.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spare: Option<String>,
+}
+
+/// Marks records that are all content of finished files, which the next backup may skip. Absent before version 0.5.0.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Settled {
+    /// A hash of the ids, sizes and checksums of the files.
+    pub files: String,
+    /// True if the part ended only because the room had no further content.
+    pub is_last: bool,
+    /// Size before compression.
+    pub size_bytes: usize,
 }
 
 /// A room, and the revision at which a backup holds it.

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use conclave_objects::Objects;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -19,12 +19,13 @@ use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 
 use crate::manifest::{Entry, Part, choose_id, is_id, is_part_id};
+use crate::past::Past;
 use crate::progress::note;
 use crate::seal::MAX_CONTENT_BYTES;
 use crate::store::Store;
 use crate::{Key, Location, Manifest, SavedRoom};
 
-const HEADER: &str = "conclave-backups.json";
+pub const HEADER: &str = "conclave-backups.json";
 const FORMAT: u64 = 1;
 /// Leaves room for the overhead of content that does not compress.
 const MAX_FILE_BYTES: u64 = 2 * MAX_CONTENT_BYTES as u64;
@@ -73,6 +74,19 @@ impl Repository {
             folder => folder,
         };
         Repository { store, patience, ..self }
+    }
+
+    /// Reads a bucket with versioning as it was at this time by the store's clock. Call [`Repository::patient`] first.
+    pub fn as_of(self, time_ms: i64) -> Result<Repository> {
+        let Store::Objects(objects, patience) = self.store else {
+            bail!("--as-of needs a repository in a bucket with versioning, and this is a folder: omit it")
+        };
+        Ok(Repository { store: Store::Past(Arc::new(Past::new(objects, patience, time_ms))), ..self })
+    }
+
+    /// Returns the object store, unless the repository is a folder.
+    pub fn objects(&self) -> Option<&Objects> {
+        if let Store::Objects(objects, _) = &self.store { Some(objects) } else { None }
     }
 
     /// Checks the format and the key, and returns the ids of all backups, oldest first.
@@ -136,9 +150,13 @@ impl Repository {
     pub(crate) async fn prepare(&self) -> Result<()> {
         let is_new = self.store.size(HEADER).await?.is_none() && self.listed_ids().await?.is_empty();
         if is_new || self.header_damage().await?.is_some() {
-            self.store.put(HEADER, format!("{}\n", self.header()).into()).await?;
+            self.write_header().await?;
         }
         Ok(())
+    }
+
+    pub(crate) async fn write_header(&self) -> Result<()> {
+        self.store.put(HEADER, format!("{}\n", self.header()).into()).await
     }
 
     pub(crate) async fn read_part(&self, part: &Part) -> Result<Vec<u8>> {
@@ -185,7 +203,12 @@ impl Repository {
         }
         Err(match &header["key_check"] {
             _ if stored.is_none() && newest.is_none() => {
-                anyhow!("--repository has no {HEADER}: check it, or take a first backup")
+                let remedy = match self.store {
+                    Store::Folder(_) => "check it, or take a first backup",
+                    Store::Objects(..) => "check it, or take a first backup; after a deletion, try --as-of",
+                    Store::Past(_) => "give --as-of a time after a backup, and before its deletion",
+                };
+                anyhow!("--repository has no {HEADER}: {remedy}")
             }
             _ if format != FORMAT => anyhow!("{damage}, and the key may be wrong"),
             Value::Null => anyhow!("the backups are not encrypted: omit --key-file, or begin another repository"),

@@ -2,21 +2,24 @@
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use conclave_objects::{ObjectError, Objects, StoreUrl};
 use tokio::time::{Instant, sleep};
 
 use crate::folder;
+use crate::past::Past;
 use crate::progress::note;
 
 /// Time for which long work repeats a failed request to an object store.
 pub const DEFAULT_PATIENCE: Duration = Duration::from_secs(5 * 60);
 /// Bounds of the pause before a repetition, which grows with the time waited.
 const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(10)];
+const READ_ONLY: &str = "an earlier state of a repository cannot be changed";
 
 /// A folder, or `s3://BUCKET[/PREFIX]`.
 #[derive(Debug, Clone)]
@@ -41,6 +44,8 @@ pub enum Store {
     Folder(PathBuf),
     /// With the time for which a failed request is repeated.
     Objects(Objects, Duration),
+    /// Can only be read.
+    Past(Arc<Past>),
 }
 
 impl Store {
@@ -54,6 +59,7 @@ impl Store {
             Store::Objects(objects, patience) => retrying(name, *patience, || objects.put(name, data.clone()))
                 .await?
                 .context("the bucket does not exist"),
+            Store::Past(_) => bail!(READ_ONLY),
         }
     }
 
@@ -64,6 +70,7 @@ impl Store {
             Store::Objects(objects, patience) => {
                 retrying(name, *patience, || objects.get(name, max_bytes as usize)).await
             }
+            Store::Past(past) => Box::pin(past.get(name, max_bytes as usize)).await,
         }
     }
 
@@ -71,6 +78,7 @@ impl Store {
         match self {
             Store::Folder(root) => on_disk(root.join(name), folder::size).await,
             Store::Objects(objects, patience) => retrying(name, *patience, || objects.size(name)).await,
+            Store::Past(past) => Box::pin(past.size(name)).await,
         }
     }
 
@@ -90,6 +98,7 @@ impl Store {
                     .filter_map(|(key, size)| Some((key.get(name.len() + 1..)?.to_owned(), size)))
                     .collect())
             }
+            Store::Past(past) => Box::pin(past.list(name)).await,
         }
     }
 
@@ -97,6 +106,7 @@ impl Store {
         let deleted = match self {
             Store::Folder(root) => on_disk(root.join(name), |path| folder::if_present(fs::remove_file(path))).await,
             Store::Objects(objects, patience) => retrying(name, *patience, || objects.delete(name)).await,
+            Store::Past(_) => bail!(READ_ONLY),
         };
         deleted.map(drop)
     }
@@ -105,7 +115,7 @@ impl Store {
     pub async fn sync(&self, name: &str) -> Result<()> {
         match self {
             Store::Folder(root) => on_disk(root.join(name), folder::sync).await,
-            Store::Objects(..) => Ok(()),
+            Store::Objects(..) | Store::Past(_) => Ok(()),
         }
     }
 }
@@ -118,7 +128,7 @@ async fn on_disk<T: Send + 'static>(
 }
 
 /// Returns `None` if the object does not exist.
-async fn retrying<T, F>(name: &str, patience: Duration, request: impl Fn() -> F) -> Result<Option<T>>
+pub async fn retrying<T, F>(name: &str, patience: Duration, request: impl Fn() -> F) -> Result<Option<T>>
 where
     F: Future<Output = Result<T, ObjectError>>,
 {

@@ -1,21 +1,23 @@
 //! Copies one snapshot into the parts and the index of a backup.
 
 use std::cell::Cell;
+use std::collections::HashMap;
 use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use bytes::Bytes;
 use conclave_cluster::ClusterTable;
 use conclave_proto::internal::v1::{BackupRecord, BackupRecords};
 use conclave_types::ShardId;
 use conclave_types::system::ROOM_PREFIX;
 use futures::channel::mpsc;
-use futures::{SinkExt, StreamExt, TryStreamExt};
+use futures::{SinkExt, StreamExt, TryStreamExt, stream};
 use prost::Message;
 use tokio::time::{Instant, sleep_until};
 
-use super::{Creation, Predecessor};
-use crate::cutter::{Cutter, Piece};
+use super::{Creation, Locking, Predecessor};
+use crate::cutter::{Cutter, Piece, Span};
 use crate::manifest::{Entry, Part, short_id, token_check};
 use crate::progress::{Progress, note};
 use crate::repository::{part_name, unless_damaged};
@@ -32,6 +34,8 @@ struct Copier<'a> {
     creation: &'a Creation,
     progress: Progress,
     predecessor: &'a Predecessor,
+    /// True to reuse no part.
+    is_full: bool,
     written: &'a Cell<u64>,
     /// Time at which the rate limit allows the next read.
     next_read: Cell<Instant>,
@@ -41,15 +45,18 @@ pub async fn run(
     creation: &Creation,
     table: &mut ClusterTable,
     predecessor: &Predecessor,
+    locking: Locking,
     written: &Cell<u64>,
 ) -> Result<Manifest> {
+    let progress = Progress::new("read", predecessor.size_bytes);
+    let is_full = creation.is_full || locking == Locking::Rewrite;
+    let copier = Copier { creation, progress, predecessor, is_full, written, next_read: Instant::now().into() };
+    let spans = Box::pin(copier.reusable_spans()).await?;
     let time_ms = now_ms();
     let (hosts, missing) = snapshot::take(&creation.client, table, creation.patience).await?;
     note(&format!("took a snapshot of {} shards", usize::from(table.shard_count()) - missing.shards.len()));
-    let progress = Progress::new("read", predecessor.size_bytes);
-    let copier = Copier { creation, progress, predecessor, written, next_read: Instant::now().into() };
     let (tx, rx) = mpsc::channel(0);
-    let ((), contents) = tokio::try_join!(Box::pin(copier.read(hosts, tx)), Box::pin(copier.save_all(rx)))?;
+    let ((), contents) = tokio::try_join!(Box::pin(copier.read(hosts, &spans, tx)), Box::pin(copier.save_all(rx)))?;
     Ok(Manifest {
         time_ms,
         cluster: table.cluster.to_string(),
@@ -65,19 +72,36 @@ pub async fn run(
 }
 
 impl Copier<'_> {
-    async fn read(&self, hosts: Vec<HostSnapshot>, mut pieces: mpsc::Sender<Piece>) -> Result<()> {
+    /// Returns the settled parts that the repository still has whole. The records of the others must be read again.
+    async fn reusable_spans(&self) -> Result<HashMap<Bytes, Span>> {
+        let check = |(first, mut span): (Bytes, Span)| async move {
+            let Some(size) = self.reusable(&span.part.id).await? else { return Ok(None) };
+            if let Some(spare) = &span.part.spare
+                && self.reusable(spare).await?.is_none()
+            {
+                return Ok(None);
+            }
+            span.part.stored_bytes = Some(size);
+            anyhow::Ok(Some((first, span)))
+        };
+        let checks = stream::iter(self.predecessor.spans.by_first.clone()).map(check).buffer_unordered(PARTS_AT_ONCE);
+        checks.try_filter_map(|span| async { Ok(span) }).try_collect().await
+    }
+
+    async fn read(
+        &self,
+        hosts: Vec<HostSnapshot>,
+        spans: &HashMap<Bytes, Span>,
+        mut pieces: mpsc::Sender<Piece>,
+    ) -> Result<()> {
         for mut host in hosts {
             for shard in host.shards.clone() {
-                let mut cutter = Cutter::new(ShardId(shard.try_into()?));
+                let mut cutter = Cutter::new(ShardId(shard.try_into()?), spans);
                 let mut after = Some(Default::default());
                 while let Some(key) = after {
                     let records = host.read(shard, key).await?;
-                    after = records.last().map(|record| record.key.clone());
                     self.pace(records.iter().map(BackupRecord::encoded_len).sum()).await;
-                    records.into_iter().try_for_each(|record| cutter.push(record))?;
-                    if after.is_none() {
-                        cutter.cut();
-                    }
+                    after = cutter.push_page(records)?;
                     for piece in cutter.pieces.drain(..) {
                         pieces.feed(piece).await?;
                     }
@@ -109,9 +133,14 @@ impl Copier<'_> {
 
     async fn save(&self, piece: Piece) -> Result<Entry> {
         match piece {
-            Piece::Room(room) => Ok(Entry::Room(room)),
+            Piece::Known(entry) => {
+                if let Entry::Records { settled: Some(settled), .. } = &entry {
+                    self.progress.add(settled.size_bytes);
+                }
+                Ok(entry)
+            }
             Piece::Object { key, size_bytes, crc32c } => self.save_object(key, size_bytes, crc32c).await,
-            Piece::Records { shard, records, needs_spare } => {
+            Piece::Records { shard, records, needs_spare, settled } => {
                 let [first, last] = [0, records.len() - 1].map(|index| hex::encode(&records[index].key));
                 let content = BackupRecords { records }.encode_to_vec();
                 self.progress.add(content.len());
@@ -120,7 +149,7 @@ impl Copier<'_> {
                 } else {
                     self.save_content("content", content).await?
                 };
-                Ok(Entry::Records { shard: shard.0, first, last, part })
+                Ok(Entry::Records { shard: shard.0, first, last, part, settled })
             }
         }
     }
@@ -165,7 +194,7 @@ impl Copier<'_> {
     /// Returns the size of a part's file, unless it must be written.
     async fn reusable(&self, id: &str) -> Result<Option<u64>> {
         match self.creation.verified {
-            _ if self.creation.is_full => Ok(None),
+            _ if self.is_full => Ok(None),
             Some(share) if share.includes(id) => self.size_if_whole(id, None).await,
             _ => self.size_if_whole(id, self.predecessor.stored_bytes.get(&short_id(id)).copied()).await,
         }

@@ -3,12 +3,14 @@
 use std::collections::HashMap;
 
 use anyhow::{Result, ensure};
+use conclave_cluster::ClusterTable;
 use conclave_edge::Room;
 use conclave_types::system::{HOLD_KEY, SUCCESSOR_KEY};
 use futures::StreamExt;
 
 use super::Creation;
 use crate::Manifest;
+use crate::cutter::Spans;
 use crate::manifest::short_id;
 use crate::repository::unless_damaged;
 
@@ -17,6 +19,7 @@ pub struct Predecessor {
     pub size_bytes: u64,
     /// The size of each part's file, by its [`short_id`].
     pub stored_bytes: HashMap<u64, u64>,
+    pub spans: Spans,
 }
 
 impl Predecessor {
@@ -26,16 +29,27 @@ impl Predecessor {
             let Ok(last) = unless_damaged(repository.manifest(id).await)? else { continue };
             Box::pin(check_succession(creation, &last, effects)).await?;
             let mut stored_bytes = HashMap::new();
+            let mut spans = Spans::default();
+            let may_skip = has_only_advanced(&last.table()?, &creation.table);
             let mut entries = repository.entries(&last);
             while let Some(entry) = entries.next().await {
-                if let Some(part) = unless_damaged(entry)?.ok().as_ref().and_then(|entry| entry.part()) {
+                let entry = unless_damaged(entry)?.ok();
+                spans.add(entry.as_ref().filter(|_| may_skip))?;
+                if let Some(part) = entry.as_ref().and_then(|entry| entry.part()) {
                     stored_bytes.extend(part.copies().filter_map(|id| Some((short_id(id), part.stored_bytes?))));
                 }
             }
-            return Ok(Predecessor { size_bytes: last.size_bytes, stored_bytes });
+            return Ok(Predecessor { size_bytes: last.size_bytes, stored_bytes, spans });
         }
         Ok(Predecessor::default())
     }
+}
+
+/// False after a restore or the loss of a host, which may have brought back content that had been removed.
+fn has_only_advanced(former: &ClusterTable, present: &ClusterTable) -> bool {
+    let stores = |table: &ClusterTable| Vec::from_iter(table.nodes_not_removed().map(|node| (node.node, node.store)));
+    let remaining = stores(present);
+    former.cluster == present.cluster && stores(former).iter().all(|store| remaining.contains(store))
 }
 
 /// Keeps an empty new cluster, a drill and a replaced cluster from displacing the real backups.

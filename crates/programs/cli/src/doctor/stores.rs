@@ -1,7 +1,9 @@
 //! Checks a gateway's object store and its repository of backups.
 
 use anyhow::{Context, Result, anyhow, ensure};
+use conclave_backup::Repository;
 use conclave_cluster::ClusterToken;
+use conclave_objects::Objects;
 
 use super::Finding;
 use crate::config::GatewayConfig;
@@ -28,7 +30,20 @@ pub async fn check(config: &GatewayConfig, token: &ClusterToken) -> Vec<Finding>
         Err(error) if check == "backups" => Some(Finding::warning(check, format!("{error:#}"), remedy)),
         Err(error) => Some(Finding::problem(check, format!("{error:#}").replace(char::is_control, " "), remedy)),
     };
-    results.into_iter().filter_map(finding).collect()
+    let mut findings = Vec::from_iter(results.into_iter().filter_map(finding));
+    let files = open_objects(config.object_store.as_ref()).ok().flatten();
+    let backups = repository(config).ok().flatten().and_then(|repository| repository.objects().cloned());
+    for (objects, deleted) in [(files, "deleted files"), (backups, "pruned backups")] {
+        findings.extend(check_versioning(objects, deleted).await);
+    }
+    findings
+}
+
+/// The other checks report a store that fails.
+async fn check_versioning(objects: Option<Objects>, deleted: &str) -> Option<Finding> {
+    let found = format!("{deleted} stay in their bucket, which has versioning and shows no rule that removes them");
+    let remedy = "add a lifecycle rule that expires noncurrent versions";
+    Box::pin(objects?.keeps_deleted_objects()).await.ok()?.then(|| Finding::warning("versioning", found, remedy))
 }
 
 async fn try_objects(config: &GatewayConfig) -> Result<Option<String>> {
@@ -43,9 +58,14 @@ async fn try_objects(config: &GatewayConfig) -> Result<Option<String>> {
 }
 
 async fn try_repository(config: &GatewayConfig, token: &ClusterToken) -> Result<Option<String>> {
-    let Some(place) = &config.edges.backup_repository else { return Ok(None) };
-    let location = place.parse().map_err(|rule| anyhow!("{rule}"))?;
-    let backup = open_repository(&location, config.edges.backup_key_file.as_deref())?.find("latest").await?;
+    let Some(repository) = repository(config)? else { return Ok(None) };
+    let backup = repository.find("latest").await?;
     backup.check_token(token)?;
     Ok(Some(format!("the newest is {}, and the key and the token fit it", backup.id())))
+}
+
+fn repository(config: &GatewayConfig) -> Result<Option<Repository>> {
+    let Some(place) = &config.edges.backup_repository else { return Ok(None) };
+    let location = place.parse().map_err(|rule| anyhow!("{rule}"))?;
+    open_repository(&location, config.edges.backup_key_file.as_deref()).map(Some)
 }

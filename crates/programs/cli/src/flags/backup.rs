@@ -8,7 +8,7 @@ use conclave_backup::Location;
 use conclave_objects::StoreUrl;
 use conclave_types::{ProjectId, RoomName};
 
-use super::{HostFlags, OperatorFlags, Output, Place, parse_duration};
+use super::{HostFlags, OperatorFlags, Output, Place, parse_duration, parse_timestamp};
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
@@ -18,6 +18,8 @@ pub enum BackupCommand {
     List {
         #[command(flatten)]
         common: RepositoryFlags,
+        #[command(flatten)]
+        past: PastFlags,
         /// List the rooms of this backup, or of `latest`
         #[arg(long, value_name = "ID")]
         backup: Option<String>,
@@ -56,9 +58,18 @@ pub struct RepositoryFlags {
 }
 
 #[derive(Debug, Args)]
+pub struct PastFlags {
+    /// Read a bucket with versioning as it was at this time, such as 2030-01-31T09:00:00Z
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
+    pub as_of: Option<prost_types::Timestamp>,
+}
+
+#[derive(Debug, Args)]
 pub struct SourceFlags {
     #[command(flatten)]
     pub common: RepositoryFlags,
+    #[command(flatten)]
+    pub past: PastFlags,
     /// Id of the backup; `latest` is the newest whole one
     #[arg(long, value_name = "ID", default_value = "latest")]
     pub backup: String,
@@ -80,7 +91,7 @@ pub struct CreateArgs {
     /// Rate at which the cluster is read, in MiB per second: 1 to 4096
     #[arg(long, value_name = "MIB", default_value_t = 32, value_parser = value_parser!(u64).range(1..=4_096))]
     pub mib_per_second: u64,
-    /// Write unchanged data again, which repairs it in the repository
+    /// Read and write unchanged data again, which repairs it in the repository
     #[arg(long)]
     pub full: bool,
     /// Finish even if the object store has lost content of files

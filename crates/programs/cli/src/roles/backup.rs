@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use super::assembly::open_objects;
 use crate::config::{ConfigError, process_environment};
 use crate::flags::Output;
-use crate::flags::backup::{BackupCommand, CreateArgs, PruneArgs, RepositoryFlags, VerifyArgs};
+use crate::flags::backup::{BackupCommand, CreateArgs, PastFlags, PruneArgs, RepositoryFlags, VerifyArgs};
 use crate::verbs::print;
 use connection::Connection;
 pub(super) use rooms::copy_room;
@@ -38,8 +38,8 @@ const MAX_KEY_FILE_BYTES: u64 = 4_096;
 pub async fn run(command: BackupCommand) -> Result<()> {
     match command {
         BackupCommand::Create(arguments) => Box::pin(create(&arguments)).await,
-        BackupCommand::List { common, backup: None } => list(&common).await,
-        BackupCommand::List { common, backup: Some(id) } => list_rooms(&common, &id).await,
+        BackupCommand::List { common, past, backup: None } => list(&common, &past).await,
+        BackupCommand::List { common, past, backup: Some(id) } => list_rooms(&common, &past, &id).await,
         BackupCommand::Verify(arguments) => Box::pin(check(&arguments)).await,
         BackupCommand::Restore(arguments) => Box::pin(restore::cluster(&arguments)).await,
         BackupCommand::RestoreRoom(arguments) => Box::pin(rooms::run(&arguments)).await,
@@ -81,7 +81,7 @@ async fn check(VerifyArgs { source, percent, token }: &VerifyArgs) -> Result<()>
         Err(ConfigError::Missing { .. }) => None,
         given => Some(given?),
     };
-    let repository = open(&source.common)?;
+    let repository = open_for_reading(&source.common, &source.past)?;
     let backup = repository.find(&source.backup).await?;
     let found = verify::run(&repository, &backup, Share::of_today(*percent)).await?;
     if token.is_none() {
@@ -105,8 +105,8 @@ async fn check(VerifyArgs { source, percent, token }: &VerifyArgs) -> Result<()>
     backup.check_whole("what it has is intact")
 }
 
-async fn list(flags: &RepositoryFlags) -> Result<()> {
-    let repository = open(flags)?;
+async fn list(flags: &RepositoryFlags, past: &PastFlags) -> Result<()> {
+    let repository = open_for_reading(flags, past)?;
     let mut records = Vec::new();
     let mut problems = Vec::new();
     for id in repository.ids().await? {
@@ -120,8 +120,8 @@ async fn list(flags: &RepositoryFlags) -> Result<()> {
     Ok(())
 }
 
-async fn list_rooms(flags: &RepositoryFlags, id: &str) -> Result<()> {
-    let repository = open(flags)?;
+async fn list_rooms(flags: &RepositoryFlags, past: &PastFlags, id: &str) -> Result<()> {
+    let repository = open_for_reading(flags, past)?;
     let backup = repository.find(id).await?;
     let mut rooms: Vec<_> = repository.rooms(&backup).try_collect().await?;
     rooms.retain(|room| !room.name.starts_with(ROOM_PREFIX));
@@ -148,6 +148,13 @@ async fn prune(arguments: PruneArgs) -> Result<()> {
 
 fn open(flags: &RepositoryFlags) -> Result<Repository> {
     Ok(open_repository(&flags.repository, flags.key_file.as_deref())?.patient(flags.retry_for))
+}
+
+fn open_for_reading(flags: &RepositoryFlags, past: &PastFlags) -> Result<Repository> {
+    match past.as_of {
+        Some(time) => open(flags)?.as_of(time.seconds.saturating_mul(1_000) + i64::from(time.nanos) / 1_000_000),
+        None => open(flags),
+    }
 }
 
 pub(crate) fn open_repository(location: &Location, key_file: Option<&Path>) -> Result<Repository> {

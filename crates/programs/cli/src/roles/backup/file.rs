@@ -5,12 +5,12 @@ use conclave_backup::files::{File, SavedFiles};
 use conclave_client::Checksums;
 use serde_json::json;
 
-use super::{open, report};
+use super::{open_for_reading, report};
 use crate::flags::backup::RestoreFileArgs;
 use crate::verbs::files::local::{Folder, Kind, is_reserved};
 
 pub async fn run(RestoreFileArgs { room, path, to, project, source }: &RestoreFileArgs) -> Result<()> {
-    let repository = open(&source.common)?;
+    let repository = open_for_reading(&source.common, &source.past)?;
     let backup = repository.find(&source.backup).await?;
     let mut saved = SavedFiles::open(&repository, &backup, project.as_str(), room.as_str()).await?;
     let prefix = path.prefix();

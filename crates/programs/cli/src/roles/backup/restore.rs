@@ -14,7 +14,7 @@ use conclave_types::Clock;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use super::{lines_of, open, report, stop_on_signal};
+use super::{lines_of, open_for_reading, report, stop_on_signal};
 use crate::config::{HostConfig, load_host, network_to_hosts, process_environment};
 use crate::flags::backup::RestoreArgs;
 use crate::origin;
@@ -31,7 +31,7 @@ pub async fn cluster(arguments: &RestoreArgs) -> Result<()> {
     if arguments.if_needed && !unless_stopped(&stop, Box::pin(is_needed(&config))).await? {
         return report(output, "This host needs no restore.", &json!({ "backup": null }));
     }
-    let repository = open(&arguments.source.common)?;
+    let repository = open_for_reading(&arguments.source.common, &arguments.source.past)?;
     let backup = unless_stopped(&stop, repository.find(&arguments.source.backup)).await?;
     if !arguments.accept_losses {
         backup.check_whole(ACCEPT_PARTIAL)?;

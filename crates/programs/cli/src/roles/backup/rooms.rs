@@ -21,7 +21,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::restore::{Life, fill, token_of, unless_stopped};
-use super::{Connection, lines_of, open, report, stop_on_signal};
+use super::{Connection, lines_of, open_for_reading, report, stop_on_signal};
 use crate::config::{HostConfig, load_host, options, read_token_file};
 use crate::flags::HostFlags;
 use crate::flags::backup::{CopyFlags, RestoreRoomArgs};
@@ -42,7 +42,7 @@ pub struct Ends {
 impl Ends {
     pub async fn open(flags: &CopyFlags) -> Result<Ends> {
         let objects = open_objects(flags.files.object_store.as_ref())?;
-        let repository = open(&flags.source.common)?;
+        let repository = open_for_reading(&flags.source.common, &flags.source.past)?;
         let backup = repository.find(&flags.source.backup).await?;
         if !flags.accept_losses {
             backup.check_whole(ACCEPT_PARTIAL)?;

@@ -1,0 +1,166 @@
+//! Recognises the parts of a backup that hold only content of finished files, which the next backup need not read.
+//!
+//! - The content of a finished file never changes, and is removed only after the file.
+//! - The keys of content are ordered by its id, and a new id exceeds all earlier ones of the room.
+//! - Only an open upload adds keys under an existing id.
+//!
+//! So the keys of such a part hold the same records as long as the room has the same files in that range of ids. A
+//! room's files and uploads precede its content, and every backup reads them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Bound::{Excluded, Unbounded};
+use std::ops::Range;
+
+use anyhow::Result;
+use bytes::Bytes;
+use conclave_proto::internal::v1::BackupRecord;
+use conclave_room::backup::files::{content_of, file, file_range};
+use conclave_room::backup::room_of;
+use conclave_room::read::FilesView;
+use conclave_room::{Home, Pairs, TableError, TableReads};
+use conclave_types::{ContentId, RoomUid, ShardId};
+use xxhash_rust::xxh3::Xxh3;
+
+use super::End;
+use crate::manifest::{Entry, Part, Settled};
+
+/// A settled part of the previous backup.
+#[derive(Clone)]
+pub struct Span {
+    pub last: Bytes,
+    pub part: Part,
+    pub settled: Settled,
+    /// The first key of the part that followed.
+    pub next: Option<Bytes>,
+}
+
+/// The settled parts of the previous backup, by their first keys.
+#[derive(Default)]
+pub struct Spans {
+    pub by_first: HashMap<Bytes, Span>,
+    /// The first key of the part that was added last.
+    previous: Option<Bytes>,
+}
+
+/// The files of the room whose records are being read.
+pub struct RoomFiles {
+    shard: ShardId,
+    room: RoomUid,
+    header: BackupRecord,
+    /// The last record before the files, which is their header if there are any.
+    files_header: BackupRecord,
+    file_keys: Range<Vec<u8>>,
+    /// The size and checksum of each file whose content is embedded.
+    files: BTreeMap<ContentId, (u64, u32)>,
+    /// Unknown until all files have been read.
+    growth: Option<Growth>,
+}
+
+/// The places at which a room's content can grow. The default allows no skipping.
+#[derive(Clone, Copy, Default)]
+struct Growth {
+    /// The id of the oldest open upload, or else the next id.
+    first_open: u64,
+    last_id: u64,
+}
+
+impl Spans {
+    /// Takes the entries of an index in their order, and `None` in place of those that cannot be read.
+    pub fn add(&mut self, entry: Option<&Entry>) -> Result<()> {
+        let previous = self.previous.take();
+        let Some(Entry::Records { first, last, part, settled: Some(settled), .. }) = entry else { return Ok(()) };
+        let first = Bytes::from(hex::decode(first)?);
+        if let Some(previous) = previous.and_then(|key| self.by_first.get_mut(&key)) {
+            previous.next = Some(first.clone());
+        }
+        let span = Span { last: hex::decode(last)?.into(), part: part.clone(), settled: settled.clone(), next: None };
+        self.by_first.insert(first.clone(), span);
+        self.previous = Some(first);
+        Ok(())
+    }
+}
+
+impl RoomFiles {
+    pub fn new(shard: ShardId, room: RoomUid, header: BackupRecord) -> RoomFiles {
+        let file_keys = file_range(shard, room, "");
+        let files_header = BackupRecord::default();
+        RoomFiles { shard, room, header, files_header, file_keys, files: BTreeMap::new(), growth: None }
+    }
+
+    /// Takes each record of the room. Whatever cannot be decoded only keeps content from being skipped.
+    pub fn observe(&mut self, record: &BackupRecord) {
+        if record.key < self.file_keys.start {
+            self.files_header = record.clone();
+        } else if record.key < self.file_keys.end {
+            if let Ok((_, file)) = file(self.shard, &record.key, record.value.clone())
+                && file.content.home == Home::Embedded
+            {
+                self.files.insert(file.content.id, (file.content.size_bytes, file.content.crc32c));
+            }
+        } else if self.growth.is_none() {
+            self.growth = Some(self.growth_at(record).unwrap_or_default());
+        }
+    }
+
+    /// Returns the fingerprint of a part, if all its records are content of finished files.
+    pub fn fingerprint_of(&self, records: &[BackupRecord], end: End) -> Option<String> {
+        let is_owned = |record: &BackupRecord| self.id(&record.key).is_some_and(|id| self.files.contains_key(&id));
+        let (first, last) = (records.first()?, records.last()?);
+        records.iter().all(is_owned).then(|| self.fingerprint(&first.key, &last.key, end))?
+    }
+
+    /// True if reading from `first` would give the same part again.
+    pub fn is_unchanged(&self, first: &[u8], Span { last, settled, .. }: &Span) -> bool {
+        let end = if settled.is_last { End::Border } else { End::Inside };
+        self.fingerprint(first, last, end).is_some_and(|files| files == settled.files)
+    }
+
+    /// True if no file has content between the two keys, apart from the files of these keys.
+    pub fn are_adjacent(&self, earlier: &[u8], later: &[u8]) -> bool {
+        let Some((earlier, later)) = self.id(earlier).zip(self.id(later)) else { return false };
+        self.files.range((Excluded(earlier), Unbounded)).next().is_none_or(|(id, _)| *id >= later)
+    }
+
+    fn fingerprint(&self, first: &[u8], last: &[u8], end: End) -> Option<String> {
+        let (first, last) = (self.id(first)?, self.id(last)?);
+        let Growth { first_open, last_id } = self.growth?;
+        // Any further content would make the last part longer.
+        let reach = if end == End::Border { last_id } else { last.0 };
+        if first > last || first_open <= reach {
+            return None;
+        }
+        let mut hash = Xxh3::new();
+        hash.update(&reach.to_be_bytes());
+        for (id, (size_bytes, crc32c)) in self.files.range(first..=last) {
+            hash.update([id.0, *size_bytes, u64::from(*crc32c)].map(u64::to_be_bytes).as_flattened());
+        }
+        Some(format!("{:032x}", hash.digest128()))
+    }
+
+    fn id(&self, key: &[u8]) -> Option<ContentId> {
+        content_of(self.shard, key).filter(|_| room_of(self.shard, key) == Some(self.room))
+    }
+
+    /// The uploads follow the files, so the first record after the files is the oldest upload, if there is any.
+    fn growth_at(&self, record: &BackupRecord) -> Option<Growth> {
+        let records = Excerpt([&self.header, &self.files_header, record]);
+        let view = FilesView::open(&records, self.shard, self.room).ok()??;
+        let last_id = view.header().ok()?.last_id.0;
+        let oldest_upload = view.uploads(ContentId(0), 1).ok()?.pop();
+        Some(Growth { first_open: oldest_upload.map_or(last_id + 1, |upload| upload.received.id.0), last_id })
+    }
+}
+
+/// A few records in key order, as the state machine reads them.
+struct Excerpt<'a>([&'a BackupRecord; 3]);
+
+impl TableReads for Excerpt<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
+        Ok(self.0.iter().find(|record| record.key == key).map(|record| record.value.clone()))
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8]) -> Pairs<'_> {
+        let inside = self.0.iter().filter(|record| (from..to).contains(&&record.key[..]));
+        Box::new(Vec::from_iter(inside.map(|record| Ok((record.key.clone(), record.value.clone())))).into_iter())
+    }
+}
