@@ -1,5 +1,6 @@
 //! Tests of table servers and SQLite databases, with real processes.
 
+mod costs;
 mod fence;
 mod servers;
 mod transfers;
@@ -10,6 +11,8 @@ use conclave_proto::v1::sql_value::Kind;
 use conclave_proto::v1::{
     CreateDatabaseRequest, CreateRoomRequest, ExecuteSqlRequest, ExecuteSqlResponse, SqlStatement,
 };
+use conclave_tests::table_server::TableServer;
+use serde_json::Value;
 
 const COUNTING: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
 
@@ -28,6 +31,13 @@ async fn create(client: &Client, room: &str, schema: &str) -> Result<()> {
 fn request(room: &str, sql: &str) -> ExecuteSqlRequest {
     let statements = vec![SqlStatement { sql: sql.into(), ..Default::default() }];
     ExecuteSqlRequest { name: database(room), statements, ..Default::default() }
+}
+
+/// Returns the fields of the log's lines that have this message.
+fn lines(server: &TableServer, message: &str) -> Vec<Value> {
+    let log = server.process.log();
+    let fields = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()?.get("fields").cloned());
+    fields.filter(|fields| fields["message"] == message).collect()
 }
 
 /// Returns the first row of a response.

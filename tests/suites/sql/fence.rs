@@ -112,7 +112,5 @@ async fn wait_for_lines(server: &TableServer, message: &str, count: usize) -> Re
 
 /// Returns the fields of the log's lines about the room [`WRITTEN`] that have this message.
 fn lines(server: &TableServer, message: &str) -> Vec<Value> {
-    let log = server.process.log();
-    let fields = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()?.get("fields").cloned());
-    fields.filter(|fields| fields["message"] == message && fields["room"] == WRITTEN).collect()
+    super::lines(server, message).into_iter().filter(|fields| fields["room"] == WRITTEN).collect()
 }

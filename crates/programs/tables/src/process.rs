@@ -74,6 +74,8 @@ fn serve(link: Link, folder: PathBuf, time_limit: Duration) -> io::Result<()> {
             }
             Input::Snapshot(key) => link.finish(store.snapshot(&key))?,
             Input::ParkSpools(prefix) => {
+                // The server ends the engine next.
+                store.park_databases();
                 link.finish(store.transact(&|store| store.park_spools(&prefix).map(|()| Vec::new())))?
             }
             Input::ResumeSpools(prefix) => {

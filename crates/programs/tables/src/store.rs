@@ -5,6 +5,7 @@
 mod caller;
 mod database;
 mod math;
+mod parking;
 mod record;
 pub mod spools;
 #[cfg(test)]
@@ -192,14 +193,20 @@ impl Store {
     }
 
     fn load(&mut self, head: &Head) -> Result<Database> {
+        if !self.resume_database(head)? {
+            self.download(head)?;
+        }
+        Database::open(head.id, self.path(head.id), self.deadline.clone())
+    }
+
+    fn download(&mut self, head: &Head) -> Result<()> {
         let mut records = tempfile::tempfile_in(&self.folder)?;
         self.server.load(head, &mut records)?;
         records.rewind()?;
         let file = File::create(self.path(head.id))?;
         record::replay(&mut BufReader::new(records), &file, &mut || self.server.report_progress())?;
         file.set_len(head.size_bytes)?;
-        self.restart_clock()?;
-        Database::open(head.id, self.path(head.id), self.deadline.clone())
+        self.restart_clock()
     }
 
     /// Removes the local files of a database.

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use conclave_proto::internal::v1::TableCall;
@@ -25,13 +27,16 @@ pub struct TestRoom {
     methods: Methods,
     committed: Committed,
     folder: TempDir,
+    /// The folder of the present engine.
+    files: PathBuf,
 }
 
 /// A head, and the records of its generation.
 type Stored = (Head, Vec<u8>);
 
+/// The databases by id, and the number of bytes that engines have loaded.
 #[derive(Clone, Default)]
-struct Committed(Arc<Mutex<BTreeMap<u64, Stored>>>);
+struct Committed(Arc<Mutex<BTreeMap<u64, Stored>>>, Arc<AtomicUsize>);
 
 impl TestRoom {
     pub fn new() -> TestRoom {
@@ -47,6 +52,7 @@ impl TestRoom {
             store: Store::new(Box::new(committed.clone()), folder.path().into(), time_limit),
             methods: Methods::all(),
             committed,
+            files: folder.path().into(),
             folder,
         }
     }
@@ -79,8 +85,17 @@ impl TestRoom {
 
     /// Continues without the local files, as another table server would.
     pub fn reopen(&mut self) {
-        let folder = tempfile::tempdir_in(&self.folder).unwrap().keep();
-        self.store = Store::new(Box::new(self.committed.clone()), folder, self.time_limit);
+        self.files = tempfile::tempdir_in(&self.folder).unwrap().keep();
+        self.restart();
+    }
+
+    pub fn loaded_bytes(&self) -> usize {
+        self.committed.1.load(Ordering::Relaxed)
+    }
+
+    /// Continues with a new engine, which finds the files of the present one.
+    pub fn restart(&mut self) {
+        self.store = Store::new(Box::new(self.committed.clone()), self.files.clone(), self.time_limit);
         self.committed.0.lock().values().for_each(|(head, _)| self.store.register(head.clone()));
     }
 
@@ -103,7 +118,9 @@ impl TestRoom {
 
 impl Server for Committed {
     fn load(&mut self, head: &Head, target: &mut dyn Write) -> io::Result<()> {
-        target.write_all(&self.0.lock()[&head.id].1)
+        let records = &self.0.lock()[&head.id].1;
+        self.1.fetch_add(records.len(), Ordering::Relaxed);
+        target.write_all(records)
     }
 
     fn report_progress(&mut self) -> io::Result<()> {

@@ -1,7 +1,9 @@
 //! The table server: holds a lease, accepts the calls of gateways, and queues them by room.
 
+mod caller;
 mod engine;
 mod failure;
+mod group;
 mod lease;
 mod owned_room;
 mod parking;
@@ -80,7 +82,9 @@ struct Tenure {
     /// Asks the room that has been idle longest to give up its engine.
     slot_wanted: Notify,
     /// The size of the parked spools.
-    parking_mib: Budget,
+    spools_mib: Budget,
+    /// The size of the parked databases.
+    databases_mib: Budget,
 }
 
 impl Server {
@@ -111,7 +115,8 @@ impl Server {
                 running: Turns::with_reserve(options.max_rooms),
                 calls: Budget::new(queue::MAX_SERVER_BYTES),
                 slot_wanted: Notify::new(),
-                parking_mib: Budget::new(options.max_rooms * parking::MIB_PER_ENGINE),
+                spools_mib: Budget::new(options.max_rooms * parking::MIB_PER_ENGINE),
+                databases_mib: Budget::new(parking::DATABASES_MIB),
             });
             if let Some(Err(error)) = edge.closing().run_until_cancelled(Box::pin(tenure.serve(&listed))).await {
                 info!(%error, "table server has no lease, and asks for a new one");

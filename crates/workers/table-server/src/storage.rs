@@ -24,6 +24,7 @@ use conclave_proto::v1::{
     ListEntriesRequest, PutEntryRequest, StateLimits, UpdateStateLimitsRequest,
 };
 
+pub use self::commit::Writes;
 use crate::{directory, unavailable};
 
 pub const HEADS: &str = "heads/";
@@ -44,6 +45,8 @@ pub struct Storage {
     /// Resource name of the system room.
     path: String,
     fence: u64,
+    /// The fence before this one, if the same server had set it.
+    replaced_fence: Option<u64>,
 }
 
 /// Returns the system room for the room with this uid. Avoid [`Room::call`], which would create it.
@@ -61,8 +64,10 @@ impl Storage {
     /// Makes `server` the owner, which fences the previous one. Fails unless the directory chooses `server`.
     pub async fn take(edge: &Edge, server: &str, call: &TableCall) -> Result<Storage, ClientError> {
         let room = room(edge, &call.project, &call.room_uid);
-        let storage = Storage { client: room.actor.client()?, path: room.path(), fence: 0 };
-        let condition = match unless(ErrorReason::RoomNotFound, storage.entry(OWNER).await)?.flatten() {
+        let storage = Storage { client: room.actor.client()?, path: room.path(), fence: 0, replaced_fence: None };
+        let owner = unless(ErrorReason::RoomNotFound, storage.entry(OWNER).await)?.flatten();
+        let replaced_fence = owner.as_ref().filter(|owner| owner.value == server).map(|owner| owner.revision);
+        let condition = match owner {
             Some(owner) => Kind::Revision(owner.revision),
             None => Box::pin(storage.create(&room, call)).await.map(|()| Kind::Absent(true))?,
         };
@@ -79,7 +84,15 @@ impl Storage {
             ..Default::default()
         };
         let fence = storage.client.call_with_retries(request).await?.revision;
-        Ok(Storage { fence, ..storage })
+        Ok(Storage { fence, replaced_fence, ..storage })
+    }
+
+    pub fn fence(&self) -> u64 {
+        self.fence
+    }
+
+    pub fn replaced_fence(&self) -> Option<u64> {
+        self.replaced_fence
     }
 
     /// Fails if another server has taken the room. Otherwise, the engine has every write acknowledged so far.

@@ -69,3 +69,50 @@ fn changes_of_several_databases_count_together_or_not_at_all() {
     room.reopen();
     assert!(keys(&room) == "bc" && content(&mut room, "b") == original && content(&mut room, "c") != original);
 }
+
+#[test]
+fn next_engine_loads_only_databases_without_a_current_parked_file() {
+    let insert = |room: &mut TestRoom| {
+        transact(room, |store| Ok(store.open("a")?.lock().execute_batch("INSERT INTO t VALUES (randomblob(9000))")?))
+            .unwrap();
+    };
+    let mut room = TestRoom::new();
+    transact(&mut room, |store| Ok(store.create("a")?.lock().execute_batch("CREATE TABLE t (a)")?)).unwrap();
+    for _ in 0..2 {
+        insert(&mut room);
+        let original = content(&mut room, "a");
+        room.store.park_databases();
+        room.restart();
+        // An engine that has not used the file passes it on.
+        room.store.park_databases();
+        room.restart();
+        assert!(content(&mut room, "a") == original);
+    }
+    assert_eq!(room.loaded_bytes(), 0);
+
+    // An engine that is killed parks nothing, and its file may have changes that were never committed.
+    let original = content(&mut room, "a");
+    let uncommitted = |store: &mut Store| {
+        store.open("a")?.lock().execute_batch("UPDATE t SET a = randomblob(9000)")?;
+        Ok(Vec::new())
+    };
+    room.store.transact(&uncommitted).unwrap();
+    room.restart();
+    assert!(content(&mut room, "a") == original && room.loaded_bytes() > 0);
+
+    // A file that is ahead of the storage, as after a restore, is not used even when the storage has as many records.
+    room.store.transact(&uncommitted).unwrap();
+    room.store.park_databases();
+    room.restart();
+    assert!(content(&mut room, "a") == original);
+    let (_, changes) = room.store.transact(&uncommitted).unwrap();
+    room.commit(changes);
+    let diverged = content(&mut room, "a");
+    room.restart();
+    assert!(content(&mut room, "a") == diverged);
+
+    room.store.park_databases();
+    room.restart();
+    transact(&mut room, |store| store.delete("a")).unwrap();
+    assert_eq!(room.store.folder.read_dir().unwrap().count(), 0);
+}

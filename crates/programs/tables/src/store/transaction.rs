@@ -87,7 +87,10 @@ impl Store {
             let mut after = self.touched[&id].key.as_ref().and_then(|key| self.head(key)).cloned();
             let mut record_bytes = 0;
             match (&mut after, self.loaded.get(&id).cloned()) {
-                (None, _) => self.unload(id),
+                (None, _) => {
+                    self.unload(id);
+                    self.remove_parked(id)?;
+                }
                 (Some(head), Some((database, _))) => {
                     committed.push(id);
                     record_bytes = self.write_record(&database, head, &mut changes.records)?;

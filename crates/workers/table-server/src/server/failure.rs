@@ -19,6 +19,11 @@ impl Failure {
     pub fn limit(field: &str, message: String) -> Failure {
         Failure::Refused(refusal(ApiError::new(ErrorReason::SqlLimit, message).with("field", field)))
     }
+
+    pub fn into_repeat(self) -> Failure {
+        let (Failure::Refused(error) | Failure::Repeat(error)) = self;
+        Failure::Repeat(error)
+    }
 }
 
 impl From<ClientError> for Failure {

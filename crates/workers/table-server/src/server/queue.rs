@@ -3,23 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_client::{CallSender, ClientError};
+use conclave_client::CallSender;
 use conclave_edge::budget::{Held, Share};
-use conclave_edge::{Outcome, refusal};
-use conclave_proto::internal::v1::{TableCall, TableReply};
-use conclave_proto::methods::Method;
-use conclave_proto::status::{ApiError, to_session_frame_status};
-use conclave_proto::v1::CallItem;
+use conclave_edge::refusal;
+use conclave_proto::internal::v1::TableCall;
+use conclave_proto::status::ApiError;
 use futures::FutureExt;
-use http::HeaderMap;
-use prost::Message;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
-use tracing::{debug, info};
+use tracing::info;
 
+use super::caller::{self, Caller};
 use super::owned_room::OwnedRoom;
-use super::parking::Parked;
+use super::parking::Parking;
 use super::{Failure, Tenure};
 
 /// Maximum number and total size of the calls that wait in one room.
@@ -49,8 +46,9 @@ impl Queue {
     /// Starts the queue of the room that `call` names.
     pub(super) fn start(tenure: Arc<Tenure>, call: &TableCall, tasks: &mut JoinSet<()>) -> Queue {
         let (tx, rx) = mpsc::channel(MAX_WAITING);
-        let [bytes, parking] = [&tenure.calls, &tenure.parking_mib].map(|all| all.share(&call.project, &call.room_uid));
-        tasks.spawn(serve(tenure, parking, rx));
+        let budgets = [&tenure.calls, &tenure.spools_mib, &tenure.databases_mib];
+        let [bytes, spools, databases] = budgets.map(|all| all.share(&call.project, &call.room_uid));
+        tasks.spawn(serve(tenure, call.project.clone(), Parking::new(spools, databases), rx));
         Queue { tx, bytes }
     }
 
@@ -64,35 +62,47 @@ impl Queue {
             (Ok(place), Some(bytes)) => place.send((request, bytes)),
             // An earlier attempt may have taken effect, so only a first attempt can be refused.
             _ if request.call.repeated || !self.is_open() => request.output.fail(0, "the room's queue is full"),
-            _ => reply(request.output, &error_reply(&refusal(ApiError::overloaded(Duration::from_secs(1))))),
+            _ => caller::refuse(request.output, &refusal(ApiError::overloaded(Duration::from_secs(1)))),
         }
     }
 }
 
-async fn serve(tenure: Arc<Tenure>, parking: Share, mut requests: mpsc::Receiver<(Request, Held)>) {
+async fn serve(
+    tenure: Arc<Tenure>,
+    project: String,
+    mut parking: Parking,
+    mut requests: mpsc::Receiver<(Request, Held)>,
+) {
     let mut owned: Option<OwnedRoom> = None;
-    let mut parked: Option<Parked> = None;
     let mut snapshots_from = Instant::now();
     loop {
-        let mut next = Box::pin(async {
+        let mut arriving = Box::pin(async {
             let request = timeout(IDLE_TIMEOUT, requests.recv()).await.ok()??;
-            Some((request, tenure.running.take(parking.project()).await))
+            Some((request, tenure.running.take(&project).await))
         });
         let next = tokio::select! {
             biased;
             () = tenure.slot_wanted.notified(), if owned.is_some() => {
                 if let Some(room) = owned.take() {
-                    parked = Box::pin(Parked::take_from(room, &tenure, &parking)).await;
+                    Box::pin(room.park(&mut parking)).await;
                 }
-                next.await
+                (&mut arriving).await
             }
-            next = &mut next => next,
+            next = &mut arriving => next,
         };
-        let Some(((mut request, _bytes), _turn)) = next else { return };
-        if request.output.closed().now_or_never().is_some() {
-            continue;
+        drop(arriving);
+        let Some((first, _turn)) = next else { return };
+        // The calls that wait already join the first one's commit.
+        let mut waiting = Some(first);
+        while let Some((request, _bytes)) = waiting {
+            owned = Box::pin(answer(&tenure, owned, &mut parking, request)).await;
+            waiting = owned.as_ref().filter(|room| room.can_defer_commit()).and_then(|_| requests.try_recv().ok());
         }
-        owned = Box::pin(answer(&tenure, owned, &mut parked, request)).await;
+        if let Some(room) = &mut owned
+            && Box::pin(room.settle()).await.is_err()
+        {
+            owned = None;
+        }
         if let Some(room) = &mut owned
             && let Err(failure) = Box::pin(room.tidy(snapshots_from)).await
         {
@@ -105,50 +115,26 @@ async fn serve(tenure: Arc<Tenure>, parking: Share, mut requests: mpsc::Receiver
     }
 }
 
-/// Answers one call. Returns the room unless its engine may now differ from its storage.
+/// Runs one call, whose reply may wait for [`OwnedRoom::settle`]. Returns the room unless it has failed.
 async fn answer(
     tenure: &Arc<Tenure>,
     owned: Option<OwnedRoom>,
-    parked: &mut Option<Parked>,
-    Request { call, output }: Request,
+    parking: &mut Parking,
+    Request { call, mut output }: Request,
 ) -> Option<OwnedRoom> {
-    let name = Method::by_path(&call.method).map_or("unknown", |method| method.name);
-    let operation = tenure.edge.operation(name, &HeaderMap::new());
-    let answering = async {
-        let mut room = match owned {
-            Some(room) => room,
-            None => Box::pin(OwnedRoom::take(tenure, &call)).await?,
-        };
-        if let Some(parked) = parked.take() {
-            Box::pin(room.resume_spools(parked.folder.path())).await?;
-        }
-        Box::pin(room.answer(&call)).await.map(|answer| (room, answer))
+    if output.closed().now_or_never().is_some() {
+        return owned;
+    }
+    let caller = Caller::new(&tenure.edge, &call, output);
+    let taken = match owned {
+        Some(room) => Ok(room),
+        None => Box::pin(OwnedRoom::take(tenure, &call, parking)).await,
     };
-    match answering.await {
-        Ok((room, answer)) => {
-            operation.finish(if answer.error.is_empty() { Outcome::Ok } else { Outcome::Refused });
-            reply(output, &answer);
-            return Some(room);
-        }
-        Err(Failure::Refused(error)) => {
-            info!(%error, room = call.room.as_str(), "a call has ended the room's engine");
-            operation.finish(Outcome::Refused);
-            reply(output, &error_reply(&error));
-        }
-        Err(Failure::Repeat(error)) => {
-            debug!(%error, room = call.room.as_str(), "a call goes back to its gateway");
-            operation.finish(Outcome::Failed);
-            output.fail(0, &error.message);
+    match taken {
+        Ok(room) => Box::pin(room.answer(&call, caller)).await,
+        Err(failure) => {
+            caller.fail(&failure);
+            None
         }
     }
-    None
-}
-
-fn reply(output: CallSender, reply: &TableReply) {
-    // This fails only if the gateway no longer waits.
-    let _ = output.finish_with(CallItem { data: reply.encode_to_vec().into(), ..Default::default() });
-}
-
-fn error_reply(error: &ClientError) -> TableReply {
-    TableReply { error: to_session_frame_status(&error.to_status()).encode_to_vec().into(), ..Default::default() }
 }

@@ -11,7 +11,7 @@ use crate::storage::RECEIPT_TTL;
 
 /// The receipts of two periods, each of which lasts at least as long as a receipt.
 pub(super) struct Receipts {
-    /// Hashes of the names. A room commits one call at a time, which bounds their number.
+    /// Hashes of the names. A room runs one call at a time, which bounds their number.
     current: HashSet<u64>,
     /// `None` stands for the unknown receipts of earlier owners.
     previous: Option<HashSet<u64>>,

@@ -1,4 +1,6 @@
-//! Commits the changes of one call, and removes the generations that commits have replaced.
+//! Commits the changes of calls, and removes the generations that commits have replaced.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use conclave_client::ClientError;
@@ -11,6 +13,7 @@ use conclave_proto::v1::{
     CommitCondition, CommitRequest, CommitWrite, DeleteEntriesRequest, DeleteFileRequest, ErrorReason,
     ListFilesRequest, PutEntryRequest,
 };
+use conclave_types::limits::MAX_COMMIT_WRITES;
 use prost::Message;
 
 use super::{GARBAGE, OWNER, RECEIPT_TTL, RECEIPTS, Storage, head_key, log_prefix, record_key};
@@ -19,22 +22,55 @@ use crate::server::{Engine, Failure};
 /// Shares of a commit's 512 KiB for records and for the receipt. Heads take the rest.
 const INLINE_RECORDS_BYTES: u64 = 192 << 10;
 const MAX_RECEIPT_BYTES: usize = 128 << 10;
+/// Size of the heads, records and receipts up to which calls share a commit. The names of its writes take the rest.
+const SHARED_BYTES: u64 = 384 << 10;
 /// Number of files that one commit deletes.
 const FILES_PER_COMMIT: u32 = 128;
 
+/// The writes for the changes of one call, or of several in their order.
+#[derive(Default)]
+pub struct Writes {
+    /// The newest heads, by their keys.
+    heads: BTreeMap<String, DatabaseHead>,
+    others: Transaction,
+    /// The sum of [`size_bytes`] of the calls.
+    size_bytes: u64,
+    pub leaves_garbage: bool,
+}
+
+impl Writes {
+    /// True if one commit can also take a later call. Only a call that keeps its databases' generations can join.
+    pub fn has_space_for(&self, changes: &[DatabaseChange], reply: &TableReply) -> bool {
+        // Each change has a head and a record, and the call has a receipt.
+        let count = self.heads.len() + self.others.write_count() + 2 * changes.len() + 1;
+        count <= MAX_COMMIT_WRITES
+            && self.size_bytes.saturating_add(size_bytes(changes, Some(reply))) <= SHARED_BYTES
+            && changes.iter().map(|change| change.record_bytes).sum::<u64>() <= INLINE_RECORDS_BYTES
+            && changes.iter().all(|change| retired(change).is_none())
+    }
+
+    pub fn append(&mut self, later: Writes) {
+        self.heads.extend(later.heads);
+        self.others.writes.extend(later.others.writes);
+        self.size_bytes = self.size_bytes.saturating_add(later.size_bytes);
+        self.leaves_garbage |= later.leaves_garbage;
+    }
+}
+
 impl Storage {
-    /// Stores all changes, with the records that `engine` sends next, or none. Returns true if that leaves garbage.
-    pub async fn commit(
+    /// Returns the writes for a call's changes, with the records that `engine` sends next. Uploads large records.
+    pub async fn prepare(
         &self,
         changes: &[DatabaseChange],
         engine: &mut Engine,
         receipt: Option<(&str, &TableReply)>,
-    ) -> Result<bool, Failure> {
+    ) -> Result<Writes, Failure> {
+        let mut heads = BTreeMap::new();
         let mut transaction = Transaction::default();
         let mut inline_bytes = INLINE_RECORDS_BYTES;
         for change in changes {
             match (&change.before, &change.after) {
-                (_, Some(head)) => transaction.put_entry(&head_key(head), entry(head.encode_to_vec())),
+                (_, Some(head)) => drop(heads.insert(head_key(head), head.clone())),
                 (Some(head), None) => transaction.delete(&head_key(head)),
                 (None, None) => {}
             }
@@ -56,8 +92,21 @@ impl Storage {
             let put = PutEntryRequest { ttl: RECEIPT_TTL.try_into().ok(), ..entry(receipt_of(reply)) };
             transaction.put_entry(&format!("{RECEIPTS}{name}"), put);
         }
-        self.commit_as_owner(transaction).await?;
-        Ok(changes.iter().any(|change| retired(change).is_some()))
+        Ok(Writes {
+            heads,
+            others: transaction,
+            size_bytes: size_bytes(changes, receipt.map(|(_, reply)| reply)),
+            leaves_garbage: changes.iter().any(|change| retired(change).is_some()),
+        })
+    }
+
+    /// Stores all writes, or none.
+    pub async fn commit(&self, writes: Writes) -> Result<(), Failure> {
+        let mut transaction = writes.others;
+        for (key, head) in writes.heads {
+            transaction.put_entry(&key, entry(head.encode_to_vec()));
+        }
+        Ok(Box::pin(self.commit_as_owner(transaction)).await?)
     }
 
     /// Removes all generations that are marked as garbage, also those that an earlier owner has left.
@@ -116,6 +165,12 @@ impl Storage {
     }
 }
 
+/// Returns at least the size of the values that a call adds to a commit.
+fn size_bytes(changes: &[DatabaseChange], reply: Option<&TableReply>) -> u64 {
+    let sizes = changes.iter().flat_map(|change| [change.encoded_len() as u64, change.record_bytes]);
+    sizes.fold(reply.map_or(0, Message::encoded_len) as u64, u64::saturating_add)
+}
+
 /// Returns the head of the generation that a change ends.
 fn retired(change: &DatabaseChange) -> Option<&DatabaseHead> {
     change
@@ -137,4 +192,39 @@ fn receipt_of(reply: &TableReply) -> Vec<u8> {
 
 fn entry(value: impl Into<Bytes>) -> PutEntryRequest {
     PutEntryRequest { value: value.into(), ..Default::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(generation: u64, record_bytes: u64) -> [DatabaseChange; 1] {
+        let head = |generation| Some(DatabaseHead { generation, ..Default::default() });
+        [DatabaseChange { before: head(1), after: head(generation), record_bytes }]
+    }
+
+    /// Returns the number of calls with such a change that share a commit.
+    fn calls_in_commit(changes: &[DatabaseChange]) -> u64 {
+        let (mut shared, reply, mut calls) = (Writes::default(), TableReply::default(), 0);
+        while shared.has_space_for(changes, &reply) {
+            calls += 1;
+            let heads = [("head".to_owned(), DatabaseHead { records: calls, ..Default::default() })].into();
+            let mut writes = Writes { heads, size_bytes: size_bytes(changes, Some(&reply)), ..Default::default() };
+            for key in ["record", "receipt"] {
+                writes.others.put_entry(key, PutEntryRequest::default());
+            }
+            shared.append(writes);
+            assert_eq!(shared.heads["head"].records, calls);
+        }
+        calls
+    }
+
+    #[test]
+    fn calls_share_a_commit_only_within_its_limits() {
+        assert_eq!(calls_in_commit(&change(1, 100)), 63);
+        assert_eq!(calls_in_commit(&change(1, 100 << 10)), 3);
+        assert_eq!(calls_in_commit(&change(1, INLINE_RECORDS_BYTES + 1)), 0);
+        assert_eq!(calls_in_commit(&change(1, u64::MAX)), 0);
+        assert_eq!(calls_in_commit(&change(2, 100)), 0);
+    }
 }

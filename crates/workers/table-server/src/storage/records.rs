@@ -9,6 +9,7 @@ use conclave_proto::internal::v1::DatabaseHead;
 use conclave_proto::internal::v1::engine_input::Kind as Input;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{CommitWrite, CreateUploadRequest, ErrorReason};
+use tracing::debug;
 
 use super::{Storage, log_prefix};
 use crate::server::{Engine, Failure};
@@ -22,6 +23,7 @@ const UPLOAD_TTL: Duration = Duration::from_secs(5 * 60);
 impl Storage {
     /// Sends the records of a database to the engine.
     pub async fn load(&self, head: &DatabaseHead, engine: &mut Engine) -> Result<(), Failure> {
+        debug!(size_bytes = head.size_bytes, "an engine loads a database");
         let sent = self.send_records(head, engine).await;
         // A new owner may have added or removed records meanwhile.
         self.confirm().await?;
