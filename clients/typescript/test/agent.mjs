@@ -60,5 +60,7 @@ if (import.meta.main) {
     process.on("disconnect", () => process.exit());
     const room = await connect().room(process.argv[2]);
     const hangs = (job, text) => job.attempt === 1 && text !== "Let me look.";
-    await room.queue("chat").work(agent((job, text) => hangs(job, text) && new Promise(() => {})));
+    const handler = agent((job, text) => hangs(job, text) && new Promise(() => {}));
+    // A namesake takes over what the host has sent to a killed worker before it has noticed the death.
+    await room.queue("chat").work(handler, { name: "agent" });
 }

@@ -84,7 +84,7 @@ describe("a chat", { concurrency: 3 }, () => {
         const late = await openTab(t, room);
         for (const tab of [second, late]) await shows(tab, booking, "streaming");
         await kill();
-        void room.queue("chat").work(agent(), { onError() {} });
+        void room.queue("chat").work(agent(), { name: "agent", onError() {} });
         for (const tab of [sender, second, late, await openTab(t, room)]) await shows(tab, `${booking} is settled.`);
         assert.deepEqual(await all(room.state.list("runs/"), "value"), [1, 1, 1]);
 
@@ -115,6 +115,10 @@ describe("a chat", { concurrency: 3 }, () => {
         await second.sendMessage({ text: "three" });
         for (const tab of [second, third]) await shows(tab, `${stopped} | three | Heard three of 5`);
         assert.equal((await all(room.streams())).length, 1);
+        void second.sendMessage({ text: "two again" });
+        await shows(second, `${stopped} | three | Heard three of 5 | two again | Heard`, "streaming");
+        await second.cancel();
+        assert.equal((await room.job("chat-4").status()).state, "cancelled");
     });
 
     test("runs no tool that was denied or passed over, and replaces what follows an edit", async (t) => {

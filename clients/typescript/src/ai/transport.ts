@@ -58,13 +58,10 @@ export class RoomChatTransport<Message extends UIMessage = UIMessage> implements
 
     /** Cancels the answer for all readers. The chat's own `stop` only stops reading: React calls it on unmounting. */
     async stop(): Promise<void> {
-        const [submitted, head] = await Promise.all([this.#submitted, this.#head()]);
-        for (const job of new Set([submitted, head?.isOpen ? head.job : undefined]))
-            if (job)
-                await this.#room
-                    .job(job)
-                    .cancel()
-                    .catch(job === submitted ? ignoring(JobNotFound) : undefined);
+        const submitted = await this.#submitted;
+        if (submitted && (await this.#room.job(submitted).cancel().catch(ignoring(JobNotFound)))) return;
+        const head = await this.#head();
+        if (head?.isOpen) await this.#room.job(head.job).cancel();
     }
 
     sendMessages({ messages, body, abortSignal }: SendOptions<Message>): Promise<Chunks> {
