@@ -67,7 +67,7 @@ export class Connection {
 
     async open(
         method: DescMethod,
-        length: "short" | "long",
+        length: "short" | "long" | "after the page",
         listener: Listener,
         trace = withTrace(),
     ): Promise<Attempt> {
@@ -102,6 +102,7 @@ export class Connection {
             path: pathOf(method),
             headers,
             isLong: length === "long",
+            outlivesPage: length === "after the page",
             isStream: method.methodKind !== "unary",
         };
         const attempt: Attempt = { wire: this.transport.open(head, { data, end: finish }), token, finish };

@@ -1,11 +1,19 @@
 // The participants that are in a room now.
 
+import { create, toBinary } from "@bufbuild/protobuf";
+
 import { ignoring } from "./errors.js";
-import { type Participant as ApiParticipant, type Event, ParticipantChange_Kind as Change } from "./generated/api.js";
+import {
+    type Participant as ApiParticipant,
+    type Event,
+    ParticipantChange_Kind as Change,
+    ParticipantService,
+} from "./generated/api.js";
 import { ParticipantNotFound } from "./generated/errors.js";
 import { pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
-import { type Labels, compareKeys, date, duration, randomId } from "./values.js";
+import { prefix } from "./transport/framing.js";
+import { type Labels, compareKeys, concat, date, duration, randomId } from "./values.js";
 import type { Abortable } from "./waiting.js";
 
 /** A hidden tab runs its timers, and so renews its lease, only once a minute. */
@@ -33,13 +41,19 @@ export interface JoinOptions {
 export class Presence {
     #ctx: RoomContext;
     #self?: Participant;
+    /** Lets a call outside the session detach the participant. */
+    #uid = "";
     /** The latest join or leave. They run in the order of their calls. */
     #latest: Promise<unknown> = Promise.resolve();
 
     /** @internal */
     constructor(ctx: RoomContext) {
         this.#ctx = ctx;
-        ctx.session.observers.add({ detached: () => this.#forget(), ended: () => this.#forget() });
+        ctx.session.observers.add({
+            welcomed: () => this.#refreshUid(),
+            detached: () => this.#forget(),
+            ended: () => this.#forget(),
+        });
     }
 
     /** This session's participant; `undefined` before `join`, and if its name was taken during a lost connection. */
@@ -58,6 +72,8 @@ export class Presence {
             const request = { parent, participant, role, attributes, lease, replace: name === undefined };
             const joined = await session.request("attachParticipant", request);
             session.participant = request;
+            this.#uid = present(joined.participant).uid;
+            globalThis.addEventListener?.("pagehide", this.#leaveWithPage);
             return (this.#self = participantOf(present(joined.participant)));
         });
     }
@@ -95,10 +111,36 @@ export class Presence {
         return (this.#latest = this.#latest.then(work, work));
     }
 
+    /** A session that attaches its participant again gets no reply, and the uid may have changed. */
+    #refreshUid(): void {
+        const { session } = this.#ctx;
+        if (!this.#self || !("document" in globalThis)) return;
+        const refresh = async () => {
+            if (!session.participant) return;
+            this.#uid = present((await session.request("attachParticipant", session.participant)).participant).uid;
+        };
+        this.#inTurn(refresh).catch(ignore);
+    }
+
+    /** Firefox drops what a closing page sends on a socket. If this fails too, the lease removes the participant. */
+    #leaveWithPage = (): void => {
+        const { session, parent } = this.#ctx;
+        const method = ParticipantService.method.detachParticipant;
+        const request = create(method.input, { name: `${parent}/participants/${this.#self?.name}`, uid: this.#uid });
+        const body = toBinary(method.input, request);
+        session.connection.open(method, "after the page", { message: ignore, end: ignore }).then(({ wire }) => {
+            wire.write(concat([prefix(body.length), body]));
+            wire.end();
+        }, ignore);
+    };
+
     #forget(): void {
+        globalThis.removeEventListener?.("pagehide", this.#leaveWithPage);
         this.#self = this.#ctx.session.participant = undefined;
     }
 }
+
+function ignore(): void {}
 
 function apply(byName: Map<string, Participant>, { kind }: Event): void {
     if (kind.case === "participantSnapshot") {

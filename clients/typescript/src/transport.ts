@@ -3,6 +3,9 @@
 import { type ConclaveError, ConnectionFailed, messageOf } from "./errors.js";
 import type { Labels } from "./values.js";
 
+/** Tells whether a gateway answers. It is free, and answered for an operator even while most hosts are down. */
+export const PROBE = "conclave.v1.ProjectService/GetCaller";
+
 export interface Transport {
     /** Must have succeeded before `open`. */
     prepare?(headers: Labels): Promise<void>;
@@ -20,6 +23,8 @@ export interface CallHead {
     isLong: boolean;
     /** True if each message of the response must be passed on when it arrives. */
     isStream?: boolean;
+    /** True if the request must be sent although the page is closing. */
+    outlivesPage?: boolean;
 }
 
 export interface WireListener {

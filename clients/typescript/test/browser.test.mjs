@@ -9,7 +9,7 @@ import { chromium } from "playwright-core";
 
 import { agent } from "./agent.mjs";
 import { checks, onlyInNode } from "./checks.mjs";
-import { gate, newName } from "./checks/support.mjs";
+import { all, gate, newName, until } from "./checks/support.mjs";
 import { rig } from "./rig.mjs";
 
 const HTML = `<!doctype html><meta charset="utf-8"><main></main><script src="page.js"></script>`;
@@ -70,6 +70,31 @@ describe("in Chromium", () => {
         await shows("1 here");
         await page.evaluate(() => window.root.unmount());
         assert.deepEqual(uncaught, []);
+    });
+
+    test("an outage opens no socket, and a page leaves its room although its socket has gone silent", async (t) => {
+        const [client, name, address, own] = [connect(), newName(), await rig.relay(), await openPage()];
+        t.after(() => client.close());
+        const { presence } = await client.room(name, { create: true });
+        const parent = `rooms/${name}`;
+        await own.evaluate((values) => window.enter(...values), [{ ...rig.settings(), address }, name]);
+        let [sockets, probes] = [0, 0];
+        own.on("websocket", () => sockets++);
+        own.on("requestfailed", (request) => (probes += request.method() === "POST"));
+        rig.set(address, "down");
+        await until(() => probes >= 2);
+        assert.equal(sockets, 0);
+
+        // The participant returns with another uid.
+        const [first] = (await client.raw.listParticipants({ parent })).participants;
+        await client.raw.detachParticipant({ name: first.name, uid: first.uid });
+        rig.set(address, "up");
+        await until(async () => (await all(presence.list())).length === 1);
+        await own.evaluate(() => window.room.state.add("answered after the attachment"));
+        await own.evaluate(() => window.room.state.add("answered after the attachment"));
+        await own.evaluate(() => void (WebSocket.prototype.send = () => {}));
+        await own.goto("about:blank");
+        await until(async () => (await all(presence.list())).length === 0);
     });
 
     test("useChat goes on after unmounting and a reload, and opens 300 turns with five requests", async (t) => {

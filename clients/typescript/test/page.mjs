@@ -20,6 +20,10 @@ window.addTogether = async (settings, name, count) => {
     const add = async () => Number((await raw.addToEntry({ name: `rooms/${name}/state/n`, delta: 1n })).sum);
     return Promise.all(Array.from({ length: count }, add));
 };
+window.enter = async (settings, name) => {
+    window.room = await connect(settings).room(name);
+    await window.room.presence.join({ leaseMs: 300_000 });
+};
 window.renderChat = async (settings, name) => {
     const room = await connect(settings).room(name);
     window.root = createRoot(document.querySelector("main"));

@@ -3,14 +3,12 @@
 import type { SecureContextOptions } from "node:tls";
 
 import type { ConclaveError } from "../errors.js";
-import { type CallHead, type Transport, type Wire, type WireListener, unreachable } from "../transport.js";
+import { type CallHead, PROBE, type Transport, type Wire, type WireListener, unreachable } from "../transport.js";
 import { type Labels, concat } from "../values.js";
 import { prefix } from "./framing.js";
 import { Http2Transport } from "./http2.js";
 import { WebTransport } from "./web.js";
 
-/** Free, and answered for an operator even while most hosts are down. */
-const PROBE = "conclave.v1.ProjectService/GetCaller";
 /** Longer than a gateway waits for its hosts. */
 const PROBE_TIMEOUT_MS = 15_000;
 /** Each short call takes a connection. */

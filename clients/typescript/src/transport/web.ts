@@ -1,7 +1,9 @@
 // Calls as a browser makes them: gRPC-Web for short calls, and a WebSocket for each long one (docs/resume.md).
 
-import { type CallHead, type Transport, type Wire, type WireListener, unreachable } from "../transport.js";
+import { ConnectionFailed } from "../errors.js";
+import { type CallHead, PROBE, type Transport, type Wire, type WireListener, unreachable } from "../transport.js";
 import { concat, utf8 } from "../values.js";
+import { prefix } from "./framing.js";
 import { errorOfTrailers } from "./status.js";
 
 const MAX_PIECE_BYTES = 64 << 10;
@@ -15,20 +17,24 @@ export interface Network {
 const BUILT_IN: Network = { fetch: (url, request) => fetch(url, request), socket: (url) => new WebSocket(url) };
 
 export class WebTransport implements Transport {
+    /** True from the loss of a socket until another one opens. */
+    #mayBeDown = false;
+
     constructor(
         private readonly address: URL,
         private readonly network = BUILT_IN,
     ) {}
 
     open(call: CallHead, listener: WireListener): Wire {
-        return call.isLong ? this.#socket(call, listener) : this.#fetch(call, listener);
+        if (!call.isLong) return this.#fetch(call, listener);
+        return this.#mayBeDown ? this.#probedSocket(call, listener) : this.#socket(call, listener);
     }
 
     close(): void {
         this.network.close?.();
     }
 
-    #fetch({ path, headers, isStream }: CallHead, listener: WireListener): Wire {
+    #fetch({ path, headers, isStream, outlivesPage }: CallHead, listener: WireListener): Wire {
         const pieces: Uint8Array[] = [];
         let isDelivering = false;
         let isOver = false;
@@ -47,6 +53,7 @@ export class WebTransport implements Transport {
                 headers: { ...headers, "content-type": "application/grpc-web+proto" },
                 body: concat(pieces),
                 signal: cancelled.signal,
+                keepalive: outlivesPage,
             });
             if (!response.ok) throw new Error(`HTTP status ${response.status}`);
             if (response.headers.has("grpc-status")) {
@@ -68,11 +75,38 @@ export class WebTransport implements Transport {
         };
     }
 
+    /** Waits for a gateway's answer first: Firefox delays a socket longer after each failure, up to a minute. */
+    #probedSocket(call: CallHead, listener: WireListener): Wire {
+        const early: ((wire: Wire) => void)[] = [];
+        let socket: Wire | undefined;
+        let isOver = false;
+        const end: WireListener["end"] = (error) => {
+            if (isOver) return;
+            isOver = true;
+            if (error instanceof ConnectionFailed) return listener.end(error);
+            socket = this.#socket(call, listener);
+            for (const action of early.splice(0)) action(socket);
+        };
+        const probe = this.#fetch({ ...call, path: PROBE, isStream: false }, { data: () => end(), end });
+        probe.write(concat([prefix(0)]));
+        probe.end();
+        const act = (action: (wire: Wire) => void) => (socket ? action(socket) : void early.push(action));
+        return {
+            write: (bytes) => act((wire) => wire.write(bytes)),
+            end: () => act((wire) => wire.end()),
+            cancel() {
+                isOver = true;
+                (socket ?? probe).cancel();
+            },
+        };
+    }
+
     #socket({ path, headers }: CallHead, listener: WireListener): Wire {
         const socket = this.network.socket(new URL(`socket/${path}`, this.address).href.replace(/^http/, "ws"));
         const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
         const early = [utf8(lines.join(""))];
         let isEnded = false;
+        let isCancelled = false;
         const send = (piece: Uint8Array<ArrayBuffer>) => {
             if (isEnded) return;
             isEnded = piece.length === 0;
@@ -83,12 +117,16 @@ export class WebTransport implements Transport {
         // A session that ends cleanly removes its participant at once.
         globalThis.addEventListener?.("pagehide", end);
         socket.binaryType = "arraybuffer";
-        socket.onopen = () => early.splice(0).forEach((piece) => socket.send(piece));
+        socket.onopen = () => {
+            this.#mayBeDown = false;
+            for (const piece of early.splice(0)) socket.send(piece);
+        };
         socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => listener.data(new Uint8Array(data));
         // Node reports a failed handshake only so.
         socket.onerror = () =>
             socket.onclose?.({ reason: "the WebSocket failed; a proxy must pass those below /socket/" } as CloseEvent);
         socket.onclose = ({ code, reason }) => {
+            this.#mayBeDown ||= !isCancelled;
             globalThis.removeEventListener?.("pagehide", end);
             listener.end(unreachable(this.address, reason || `the WebSocket closed with code ${code}`));
         };
@@ -98,7 +136,10 @@ export class WebTransport implements Transport {
                     send(bytes.subarray(at, at + MAX_PIECE_BYTES));
             },
             end,
-            cancel: () => socket.close(),
+            cancel() {
+                isCancelled = true;
+                socket.close();
+            },
         };
     }
 }
