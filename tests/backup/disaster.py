@@ -103,6 +103,9 @@ def fill():
     for room in BUSY_ROOMS:
         api(ORIGINAL, room, "POST", {})
     fetch(f"{ORIGINAL}/v1/rooms/lab/files/reports/big", "PUT", CONTENT)
+    # A second backup skips the file. These 1.5 MiB of zeros keep it reading until it is suspended.
+    for number in range(8):
+        api(ORIGINAL, f"lab/state/zeros-{number}", "PUT", {"value": "AAAA" * (64 << 10)})
     api(ORIGINAL, "lab/secrets/password", "PUT", {"value": "c2VzYW1l"})
     conclave("room queue send lab jobs --text waiting")
     conclave("schedules create lab yearly --queue jobs --text due --cron @yearly")
@@ -121,8 +124,6 @@ def fill():
 def back_up_while_a_host_is_killed(hosts):
     with load() as acknowledged:
         as_written("daily", DAILY)
-        # New content keeps the next backup reading, and compresses to almost nothing.
-        fetch(f"{ORIGINAL}/v1/rooms/lab/files/zeros", "PUT", bytes(len(CONTENT)))
         before, leader = dict(acknowledged), conclave("leader --room lab")
         with suspended_backup():
             refused("backup prune --keep-last 1", "create` is running")
