@@ -32,9 +32,6 @@ use identity::Identities;
 /// The reason why a document could not be restored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
-    /// Not returned: a restore keeps the references to subdocuments.
-    #[error("the document holds subdocuments")]
-    Subdocuments,
     #[error(transparent)]
     Document(#[from] DocumentError),
 }

@@ -109,8 +109,9 @@ fn json(whole: &DocumentReader, source: &Source) -> Result<Arc<str>, Fault> {
         Some(_) => whole.content_at_saved_version(source.version)?,
         None => whole.content_at_room_revision(source.revision)?.ok_or_else(outdated)?,
     };
-    let json = conclave_document::to_json(content.base.as_deref(), &content.updates);
-    text(json.map_err(|reason| unreadable(&reason))?.pointer(&source.pointer))
+    let document = conclave_document::Resident::load(content.base.as_deref(), &content.updates, None);
+    let json = document.and_then(|document| document.json(&source.pointer));
+    text(json.map_err(|reason| unreadable(&reason))?.as_ref())
 }
 
 fn text(value: Option<&Value>) -> Result<Arc<str>, Fault> {

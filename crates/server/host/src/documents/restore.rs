@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_auth::Claims;
-use conclave_document::{RestoreError, restore as restored, split_allowing_large_elements};
+use conclave_document::{restore as restored, split_allowing_large_elements};
 use conclave_proto::time::timestamp_from_protobuf;
 use conclave_proto::v1;
 use conclave_proto::v1::Consistency;
@@ -213,10 +213,7 @@ impl RestoreContext<'_> {
 /// updates if the content already matches the version.
 fn parts(whole: &DocumentReader, version: Revision, client: YjsClient) -> Result<Vec<Bytes>, Fault> {
     let (present, past) = (whole.content_at_saved_version(None)?, whole.content_at_saved_version(Some(version))?);
-    let update = restored(state(&present), state(&past), client).map_err(|error| match error {
-        RestoreError::Subdocuments => Fault::unimplemented("restoring a document with subdocuments"),
-        RestoreError::Document(reason) => unreadable(&reason),
-    })?;
+    let update = restored(state(&present), state(&past), client).map_err(|reason| unreadable(&reason))?;
     let Some(update) = update else { return Ok(Vec::new()) };
     split_allowing_large_elements(&update, UPDATE_PART_BYTES).map_err(|reason| unreadable(&reason))
 }
