@@ -10,8 +10,13 @@
 //! - `CONCLAVE_PLANTED_BUG=skip-sync` enables a bug.
 //! - `CONCLAVE_SLOW_POINT=log-synced:1500:/tmp/slow` delays each thread at that point by 1,500 ms while that file
 //!   exists.
+//! - `CONCLAVE_COUNTS=1` publishes the totals of each [`Count`].
 //!
 //! An unknown name aborts the process, so that a typo does not look like a passing test.
+
+mod counts;
+
+pub use counts::{COUNTS, Count, counts_socket, is_counting};
 
 /// Environment variable that names the deliberate bug to enable.
 pub const PLANTED_BUG: &str = "CONCLAVE_PLANTED_BUG";
@@ -65,6 +70,8 @@ pub enum Bug {
     DropLastEntry,
     /// A snapshot is accepted without verifying its checksums.
     SkipSnapshotChecksum,
+    /// A shard keeps its filter of request ids when a snapshot replaces its state.
+    KeepRequestFilter,
     /// A release counts as confirmed once a majority of the stores has confirmed it.
     ConfirmByMajority,
     /// A store confirms a release that it has not synced.
@@ -130,7 +137,7 @@ impl Point {
 }
 
 impl Bug {
-    pub const OF_REPLICATION: [Bug; 7] = [
+    pub const OF_REPLICATION: [Bug; 8] = [
         Bug::SkipSync,
         Bug::AcknowledgeBeforeQuorum,
         Bug::IgnoreFence,
@@ -138,6 +145,7 @@ impl Bug {
         Bug::RestoreLeadership,
         Bug::DropLastEntry,
         Bug::SkipSnapshotChecksum,
+        Bug::KeepRequestFilter,
     ];
     pub const OF_REASSIGNMENT: [Bug; 11] = [
         Bug::ConfirmByMajority,
@@ -163,6 +171,7 @@ impl Bug {
             Bug::RestoreLeadership => "restore-leadership",
             Bug::DropLastEntry => "drop-last-entry",
             Bug::SkipSnapshotChecksum => "skip-snapshot-checksum",
+            Bug::KeepRequestFilter => "keep-request-filter",
             Bug::ConfirmByMajority => "confirm-by-majority",
             Bug::ConfirmWithoutSync => "confirm-without-sync",
             Bug::ReactivateOnTimeout => "reactivate-on-timeout",

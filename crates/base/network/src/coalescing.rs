@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker, ready};
 
+use conclave_faults::Count;
 use futures::task::AtomicWaker;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -103,6 +104,7 @@ impl<T: AsyncWrite + Unpin> Coalescing<T> {
 
     fn poll_write_buffer(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.written < self.buffer.len() {
+            Count::SocketCalls.add();
             match ready!(Pin::new(&mut self.inner).poll_write(cx, &self.buffer[self.written..]))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 bytes => self.written += bytes,
@@ -130,8 +132,9 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<T> {
         let this = self.get_mut();
         let before = into.filled().len();
         let read = Pin::new(&mut this.inner).poll_read(cx, into);
-        if this.is_http2.is_none() && into.filled().len() > before {
-            this.is_http2 = Some(into.filled()[before..].starts_with(HTTP2_START));
+        if into.filled().len() > before {
+            Count::SocketCalls.add();
+            this.is_http2.get_or_insert_with(|| into.filled()[before..].starts_with(HTTP2_START));
         }
         // Ignore a write error here, so that the caller still gets the data that the peer has sent. The next flush
         // reports the error.
@@ -165,6 +168,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Coalescing<T> {
         if !is_buffered || this.buffer.len() + bytes > MAX_BUFFERED_BYTES {
             ready!(this.poll_write_buffer(cx))?;
             this.unbuffered_writes = this.unbuffered_writes.saturating_sub(1);
+            Count::SocketCalls.add();
             return Pin::new(&mut this.inner).poll_write_vectored(cx, slices);
         }
         this.buffer.reserve(bytes);

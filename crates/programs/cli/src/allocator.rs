@@ -7,6 +7,7 @@ use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use conclave_faults::Count;
 use mimalloc::MiMalloc;
 
 static REQUESTS: AtomicU32 = AtomicU32::new(0);
@@ -35,16 +36,19 @@ unsafe impl GlobalAlloc for Allocator {
             SERVED.set(requests);
             unsafe { mimalloc::sys::mi_collect(false) };
         }
+        Count::Allocations.add();
         unsafe { MiMalloc.alloc(layout) }
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        Count::Allocations.add();
         unsafe { MiMalloc.alloc_zeroed(layout) }
     }
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
+        Count::Allocations.add();
         unsafe { MiMalloc.realloc(block, layout, new_size) }
     }
 

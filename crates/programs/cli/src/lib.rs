@@ -16,6 +16,7 @@ pub mod free_memory;
 pub mod grammar;
 pub mod open_files;
 pub mod roles;
+pub mod runtime;
 pub mod verbs;
 
 mod disk_watchdog;

@@ -8,7 +8,7 @@ use conclave_cli::allocator::Allocator;
 use conclave_cli::contexts::{self, Choice, Store};
 use conclave_cli::flags::Command;
 use conclave_cli::grammar::{self, Parsed};
-use conclave_cli::{config, container_tool, doctor, free_memory, open_files, roles, verbs};
+use conclave_cli::{config, container_tool, doctor, free_memory, open_files, roles, runtime, verbs};
 use conclave_mesh_cli::{MeshArgs, Program};
 
 /// Replaces glibc's allocator, which took 8% of CPU time in `cargo xtask bench sustained 1KiBx64`. RocksDB's C++ code
@@ -54,7 +54,7 @@ fn main() -> ExitCode {
     {
         return report(&error, None);
     }
-    let done = tokio::runtime::Runtime::new().context("no runtime").and_then(|runtime| {
+    let done = runtime::new().context("no runtime").and_then(|runtime| {
         let done = runtime.block_on(run(command));
         runtime.shutdown_timeout(SHUTDOWN_GRACE);
         done

@@ -69,7 +69,7 @@ pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gatew
 pub const EDGES: [(&str, &[&str]); 55] = [
     ("conclave-types", &[]),
     ("conclave-budget", &[]),
-    ("conclave-network", &[]),
+    ("conclave-network", &["conclave-faults"]),
     ("conclave-faults", &[]),
     ("conclave-page", &[]),
     ("conclave-outgoing", &[]),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_faults::Count;
 use conclave_room::{Pairs, ReverseReads, TableError, TableReads};
 use conclave_storage::{EngineError, EngineView, Family, KeyRange};
 
@@ -11,6 +12,7 @@ pub struct EngineTables<'a, V: EngineView + ?Sized>(pub &'a V);
 
 impl<V: EngineView + ?Sized> TableReads for EngineTables<'_, V> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
+        Count::Gets.add();
         self.0.get(Family::State, key).map_err(table_error)
     }
 
