@@ -336,6 +336,10 @@ impl Keys {
         key
     }
 
+    pub fn requests_end_key(&self) -> Vec<u8> {
+        self.class(CLASS_REQUEST + 1, 0)
+    }
+
     fn strip<'k>(&self, key: &'k [u8], class: u8) -> Option<&'k [u8]> {
         key.strip_prefix(&self.shard.key_prefix())?.strip_prefix(&[class])
     }

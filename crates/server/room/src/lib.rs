@@ -114,6 +114,7 @@ pub use read::{
     DocumentContent, DocumentView, MessageLogView, QueueView, RoomRecord, StoredDocumentChange, StoredMessage,
     StoredUpdate, VersionView,
 };
+pub use request::RequestFilter;
 pub use room::RoomState;
 pub use room::lives::{RoomIdentity, RoomLives};
 pub use room::skipped::SkippedRevisions;

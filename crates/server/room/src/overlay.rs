@@ -3,7 +3,7 @@
 //! Reads see the buffered writes. After a savepoint, the overlay records the previous value of each key that is
 //! written. A rollback restores the previous values in reverse order, so a refused command leaves no changes. Writes
 //! made without a savepoint cannot be undone. The store is unchanged until the caller applies the result of
-//! [`Overlay::into_writes`].
+//! [`Overlay::finish`].
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -19,16 +19,34 @@ type Written = Option<Bytes>;
 pub(crate) struct Overlay<'a> {
     reads: &'a dyn TableReads,
     written: BTreeMap<Vec<u8>, Written>,
-    /// Undo log for rolling back to the savepoint. Holds each key written since the savepoint, with the key's previous
-    /// buffered write, if any.
-    journal: Vec<(Vec<u8>, Option<Written>)>,
+    journal: Journal,
     /// True while a savepoint is open, so that writes can be rolled back.
     is_journaled: bool,
 }
 
+/// Undo log for rolling back to the savepoint. One batch passes it on to the next, so that it rarely allocates.
+#[derive(Default)]
+pub(crate) struct Journal {
+    /// The keys that were written since the savepoint, joined.
+    keys: Vec<u8>,
+    /// For each of them, its start in `keys`, and its previous buffered write, if any.
+    writes: Vec<(usize, Option<Written>)>,
+}
+
+impl Journal {
+    /// Sizes to which the buffers shrink between batches, so that one large command pins no memory.
+    const KEPT_BYTES: usize = 512;
+    const KEPT_WRITES: usize = 16;
+
+    fn clear(&mut self) {
+        self.keys.clear();
+        self.writes.clear();
+    }
+}
+
 impl<'a> Overlay<'a> {
-    pub fn new(reads: &'a dyn TableReads) -> Self {
-        Overlay { reads, written: BTreeMap::new(), journal: Vec::new(), is_journaled: false }
+    pub fn new(reads: &'a dyn TableReads, journal: Journal) -> Self {
+        Overlay { reads, written: BTreeMap::new(), journal, is_journaled: false }
     }
 
     pub fn savepoint(&mut self) {
@@ -44,7 +62,8 @@ impl<'a> Overlay<'a> {
 
     pub fn rollback(&mut self) {
         self.is_journaled = false;
-        while let Some((key, before)) = self.journal.pop() {
+        while let Some((start, before)) = self.journal.writes.pop() {
+            let key = self.journal.keys.split_off(start);
             match before {
                 Some(written) => self.written.insert(key, written),
                 None => self.written.remove(&key),
@@ -52,8 +71,11 @@ impl<'a> Overlay<'a> {
         }
     }
 
-    pub fn into_writes(self) -> Writes {
-        self.written.into_iter().collect()
+    pub fn finish(mut self) -> (Writes, Journal) {
+        self.journal.clear();
+        self.journal.keys.shrink_to(Journal::KEPT_BYTES);
+        self.journal.writes.shrink_to(Journal::KEPT_WRITES);
+        (self.written.into_iter().collect(), self.journal)
     }
 
     pub fn put(&mut self, key: Vec<u8>, value: Bytes) {
@@ -62,8 +84,9 @@ impl<'a> Overlay<'a> {
 
     fn write(&mut self, key: Vec<u8>, written: Written) {
         if self.is_journaled {
-            let before = self.written.insert(key.clone(), written);
-            self.journal.push((key, before));
+            let start = self.journal.keys.len();
+            self.journal.keys.extend_from_slice(&key);
+            self.journal.writes.push((start, self.written.insert(key, written)));
         } else {
             self.written.insert(key, written);
         }
@@ -160,7 +183,7 @@ mod tests {
         ) {
             let mut tables = MemoryTables::default();
             stored.iter().for_each(|(key, value)| tables.put(vec![*key], vec![*value]));
-            let mut overlay = Overlay::new(&tables);
+            let mut overlay = Overlay::new(&tables, Journal::default());
             let (mut model, mut saved) = (stored, None);
             for step in steps {
                 match step {
@@ -192,7 +215,7 @@ mod tests {
             for key in 0..16u8 {
                 prop_assert_eq!(overlay.get(&[key]).unwrap().map(|v| v[0]), model.get(&key).copied());
             }
-            let writes = overlay.into_writes();
+            let (writes, _) = overlay.finish();
             tables.write(writes);
             let after: BTreeMap<u8, u8> = tables.dump().into_iter().map(|(k, v)| (k[0], v[0])).collect();
             prop_assert_eq!(after, model);

@@ -4,6 +4,8 @@
 //! queue or document name. The shard refuses a request that reuses the id for another target. Returning the stored
 //! outcome would mislead that caller, because the outcome belongs to a different request.
 
+mod filter;
+
 use bytes::Bytes;
 use conclave_types::limits::REQUEST_ID_EXPIRY_MS;
 use conclave_types::{DocumentPath, FeatureLevel, ParticipantName, ProjectId, Revision, RoomUid, Slot, Timestamp};
@@ -16,6 +18,8 @@ use crate::state::{State, load};
 use crate::stored_outcome;
 use crate::transaction::Target;
 use crate::{Operation, Outcome, Refusal, TableError, TableReads, Tables};
+
+pub use filter::RequestFilter;
 
 /// Size from which a timer takes no further request id. The ids are part of its key.
 const TIMER_BYTES: usize = 512;
@@ -89,7 +93,9 @@ pub(crate) fn run(
     let Some(target) = StoredRequestTarget::of(&operation) else { return operation.transact(state) };
     let id = Keys::request_id(project, participant, request_id);
     let key = state.keys.request(&id);
-    if let Some(kept) = load::<StoredRequest>(&state.overlay, &key)? {
+    if state.may_have_stored_request(&id)?
+        && let Some(kept) = load::<StoredRequest>(&state.overlay, &key)?
+    {
         return if kept.target == target {
             stored_outcome::decode(kept.outcome)
         } else {
@@ -98,6 +104,8 @@ pub(crate) fn run(
     }
     let outcome = operation.transact(state)?;
     state.overlay.put(key, StoredRequest { target, outcome: stored_outcome::encode(&outcome)? }.encode());
+    let deadline = expiry(state);
+    state.requests.insert(&id, deadline);
     state.unscheduled_requests.extend(id);
     if state.level < FeatureLevel(4) || state.unscheduled_requests.len() >= TIMER_BYTES {
         schedule_expiry(state);
@@ -109,8 +117,13 @@ pub(crate) fn run(
 pub(crate) fn schedule_expiry(state: &mut State<'_>) {
     let ids = std::mem::take(&mut state.unscheduled_requests);
     if !ids.is_empty() {
-        state.schedule(state.clock().plus_ms(REQUEST_ID_EXPIRY_MS), &Due::Request(ids));
+        state.schedule(expiry(state), &Due::Request(ids));
     }
+}
+
+/// Returns the deadline of the current log entry's request ids.
+fn expiry(state: &State<'_>) -> Timestamp {
+    state.clock().plus_ms(REQUEST_ID_EXPIRY_MS)
 }
 
 /// Returns the stored outcome of the document push that used this request id, if any.

@@ -19,6 +19,7 @@ use crate::codec::Record;
 use crate::keys::{Due, Keys, QueueNumber};
 use crate::overlay::Overlay;
 use crate::queue::{QueueHeader, QueueStatus};
+use crate::request::RequestFilter;
 use crate::session::SessionOutcomesInLogEntry;
 use crate::{Change, ChangeKind, CommitSpan, Effect, Endings, Stamp, TableError, TableReads, Tables, Writes};
 
@@ -48,6 +49,7 @@ pub(crate) struct State<'a> {
     effects: Effects,
     /// Ids of the current log entry's requests whose stored outcomes have no timer yet.
     pub unscheduled_requests: Vec<u8>,
+    pub requests: RequestFilter,
     /// Jobs that the current command has yet to [review](crate::job::follow_up).
     pub follow_ups: Vec<(RoomUid, JobId)>,
     /// Participant and session on whose behalf the current command runs.
@@ -70,15 +72,16 @@ impl<'a> State<'a> {
         };
         Ok(State {
             keys,
-            overlay: Overlay::new(reads),
+            overlay: Overlay::new(reads, warm.journal),
             shard,
             shard_saved: shard,
             endings: Endings::default(),
             endings_saved: Endings::default(),
             records: warm.records,
             open_outcomes: BTreeMap::new(),
-            effects: Effects::default(),
+            effects: warm.effects,
             unscheduled_requests: Vec::new(),
+            requests: warm.requests,
             follow_ups: Vec::new(),
             actor: Actor::default(),
             is_awaited: true,
@@ -117,8 +120,12 @@ impl<'a> State<'a> {
 
     /// Returns the writes of this batch of log entries, and the cache of decoded records for the next batch. Call this
     /// only after `end_entry` for the batch's last entry.
-    pub fn finish(self) -> (Writes, Warm) {
-        (self.overlay.into_writes(), Warm::of(self.shard, self.records))
+    pub fn finish(mut self) -> (Writes, Warm) {
+        self.requests.forget_deleted(self.shard.due_from);
+        self.effects.shrink();
+        let (writes, journal) = self.overlay.finish();
+        let (shard, records) = (Some(self.shard), self.records.trimmed());
+        (writes, Warm { shard, records, requests: self.requests, journal, effects: self.effects })
     }
 
     /// Opens a savepoint. [`Self::rollback`] undoes all changes since the latest savepoint.
@@ -196,6 +203,11 @@ impl<'a> State<'a> {
 
     pub fn clock(&self) -> Timestamp {
         self.shard.clock
+    }
+
+    /// Returns false only if no outcome is stored for this request id.
+    pub fn may_have_stored_request(&mut self, id: &[u8]) -> Result<bool, TableError> {
+        self.requests.may_contain(&self.overlay, &self.keys, self.shard.due_from, id)
     }
 
     pub fn allocate_room_number(&mut self) -> u64 {

@@ -17,6 +17,7 @@ mod next_advance;
 mod outbox;
 mod output;
 mod queues;
+mod request_filter;
 mod requests;
 mod room_keys;
 mod room_lives;
@@ -28,6 +29,7 @@ mod unique_numbers;
 mod unique_offsets;
 mod versions;
 mod waits;
+mod warm;
 
 mod document_model;
 mod entry_model;

@@ -2,11 +2,11 @@
 //!
 //! Changes are noted before the scan begins, so none is missed.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use conclave_auth::AccessibleRooms;
-use conclave_room::{Change, ChangeKind, Effect, QueueView, RoomRecord, read};
+use conclave_room::{Change, ChangeKind, Effect, QueueView, RoomRecord, Warm, read};
 use conclave_types::{ProjectId, QueueName, RoomName, RoomUid};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -50,7 +50,8 @@ struct Fed {
     pools: BTreeMap<QueueName, BTreeMap<ProjectId, PoolsByPrefix>>,
     /// No list is empty.
     unscanned: BTreeMap<ProjectId, VecDeque<Arc<dyn Follower>>>,
-    changed: BTreeSet<(RoomUid, QueueName)>,
+    /// The changed queues, each as apply last left it, or `None` if it must be read.
+    changed: BTreeMap<(RoomUid, QueueName), Option<QueueView>>,
 }
 
 /// Pools by their [`prefix`], so that a change costs nothing for the pools of other rooms.
@@ -69,7 +70,8 @@ pub struct Room {
 }
 
 impl PoolFeed {
-    pub fn note(&self, effects: &[Effect]) {
+    /// Takes the effects of a batch of log entries, and the records that the batch has left.
+    pub fn note(&self, effects: &[Effect], warm: &Warm) {
         let Fed { pools, changed, .. } = &mut *self.fed.lock();
         if pools.is_empty() {
             return;
@@ -81,9 +83,11 @@ impl PoolFeed {
                 | Effect::Changed(Change { room, kind: ChangeKind::QueueChanged { queue, .. }, .. })
                     if pools.contains_key(queue) =>
                 {
-                    changed.insert((*room, queue.clone()));
+                    changed.insert((*room, queue.clone()), warm.queue(*room, queue));
                 }
-                Effect::RoomDeleted { room } => changed.extend(pools.keys().map(|queue| (*room, queue.clone()))),
+                Effect::RoomDeleted { room } => {
+                    changed.extend(pools.keys().map(|queue| ((*room, queue.clone()), None)))
+                }
                 _ => {}
             }
         }
@@ -93,7 +97,7 @@ impl PoolFeed {
     }
 
     pub fn read_again(&self, room: RoomUid, queue: &QueueName) {
-        self.fed.lock().changed.insert((room, queue.clone()));
+        self.fed.lock().changed.entry((room, queue.clone())).or_default();
         self.wake.notify_one();
     }
 }
@@ -218,7 +222,7 @@ impl Reader<'_> {
     fn pass_on_changes(&mut self) {
         let fed = &self.led.leading.pools.fed;
         let changed = std::mem::take(&mut fed.lock().changed);
-        for (uid, queue) in changed {
+        for ((uid, queue), applied) in changed {
             let room = self.find(uid);
             let pools: Vec<_> = match (fed.lock().pools.get(&queue), &room) {
                 (None, _) => continue,
@@ -229,8 +233,8 @@ impl Reader<'_> {
                     projects.values().flat_map(|pools| pools.0.values().flatten()).cloned().collect()
                 }
             };
-            let found =
-                room.filter(|_| !pools.is_empty()).and_then(|room| Some((room, read_queue(self.led, uid, &queue)?)));
+            let view = || applied.or_else(|| read_queue(self.led, uid, &queue)).filter(has_items);
+            let found = room.filter(|_| !pools.is_empty()).and_then(|room| Some((room, view()?)));
             for pool in pools {
                 match &found {
                     Some((room, view)) if pool.selection().rooms.include(room.name.as_str()) => {
@@ -264,6 +268,9 @@ impl Reader<'_> {
 pub fn read_queue(led: &Led, room: RoomUid, queue: &QueueName) -> Option<QueueView> {
     let (tables, shard) = (led.shard.tables(), led.shard.id());
     let view = read::queue(&tables, shard, room, queue).map_err(broken).ok()??;
-    let has_items = view.ready + view.leased + view.delayed + view.grouped > 0;
-    (has_items && read::revision(&tables, shard, room).map_err(broken).ok()?.is_some()).then_some(view)
+    (has_items(&view) && read::revision(&tables, shard, room).map_err(broken).ok()?.is_some()).then_some(view)
+}
+
+fn has_items(view: &QueueView) -> bool {
+    view.ready + view.leased + view.delayed + view.grouped > 0
 }

@@ -119,7 +119,6 @@ impl LeaderState {
     /// runs on the thread that applies entries and must be quick. It therefore only wakes other tasks, which do the
     /// actual work.
     pub fn run(&self, effects: Vec<Effect>) {
-        self.pools.note(&effects);
         let mut changed = Vec::new();
         for effect in effects {
             match effect {

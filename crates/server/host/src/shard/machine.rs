@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use conclave_faults::{Bug, planted};
+use conclave_faults::{Bug, CAN_INJECT, is_counting, planted};
 use conclave_raft::{Committed, Reply, StateMachine, StateMachineError};
 use conclave_room::operation::AckDeliveries;
 use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm};
@@ -141,6 +141,9 @@ impl ShardMachine {
 impl StateMachine for ShardMachine {
     fn apply(&mut self, entries: &[Committed], writes: &mut WriteBatch) -> Result<Vec<Reply>, StateMachineError> {
         let tables = EngineTables(&*self.engine);
+        if CAN_INJECT && !is_counting() {
+            self.warm.requests.check_answers();
+        }
         let mut batch = Batch::new(self.shard, &tables, std::mem::take(&mut self.warm)).map_err(stopped)?;
         let mut replies = Vec::with_capacity(entries.len());
         let is_counted = self.signals.leading.read().is_some();
@@ -198,6 +201,7 @@ impl StateMachine for ShardMachine {
         if let Some(leading) = leading {
             self.signals.queues.add(tally);
             leading.documents.follow(&effects);
+            leading.pools.note(&effects, &self.warm);
             leading.run(effects);
             // Only a leader fires timers. A follower reads them when it becomes leader.
             if let Some(changed) = self.changed_deadline.take() {
@@ -210,7 +214,10 @@ impl StateMachine for ShardMachine {
         self.effects.clear();
         self.recorder.restart(&self.signals.queue_writes);
         self.tally = Tally::default();
-        self.warm = Warm::default();
+        let outdated = std::mem::take(&mut self.warm);
+        if planted(Bug::KeepRequestFilter) {
+            self.warm.requests = outdated.requests;
+        }
         self.signals.room_names.clear();
         self.signals.snapshots_installed.fetch_add(1, Ordering::SeqCst);
         self.signals.marks.request_scan_for_leftover_data();

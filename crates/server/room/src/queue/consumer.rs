@@ -17,8 +17,8 @@ use super::item_ranges::ItemRanges;
 use super::lost_lease::RecentLeaseDeadlines;
 use super::{Queue, QueueHeader};
 use crate::codec::{Reader, Record, Writer, damaged};
-use crate::state::{State, load};
-use crate::{Effect, TableError, Tables};
+use crate::state::State;
+use crate::{Effect, TableError};
 
 /// Stored state of a consumer that holds at least one lease.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -87,12 +87,12 @@ impl Record for ConsumerRecord {
 
 impl Queue {
     /// Reads the record of a consumer. Returns `None` if the consumer holds no lease.
-    pub fn consumer(&self, state: &State<'_>, consumer: &str) -> Result<Option<ConsumerRecord>, TableError> {
-        load(&state.overlay, &state.keys.consumer(self.room, self.number, consumer))
+    pub fn consumer(&self, state: &mut State<'_>, consumer: &str) -> Result<Option<ConsumerRecord>, TableError> {
+        Ok(state.consumer(self.room, self.number, consumer)?.cloned())
     }
 
-    pub fn set_consumer(&self, state: &mut State<'_>, consumer: &str, record: &ConsumerRecord) {
-        state.overlay.put(state.keys.consumer(self.room, self.number, consumer), record.encode());
+    pub fn set_consumer(&self, state: &mut State<'_>, consumer: &str, record: ConsumerRecord) {
+        state.set_consumer(self.room, self.number, consumer, Some(record));
     }
 
     /// Reads a consumer's record, like [`Self::consumer`]. A record written at feature level 1 lacks the ranges of the
@@ -120,14 +120,14 @@ impl Queue {
         for (consumer, items) in consumers {
             let record = self.consumer(state, &consumer)?;
             let record = record.ok_or_else(|| damaged(ConsumerRecord::NAME, "missing for one that holds a lease"))?;
-            self.set_consumer(state, &consumer, &ConsumerRecord { items, ..record });
+            self.set_consumer(state, &consumer, ConsumerRecord { items, ..record });
         }
         Ok(())
     }
 
     /// Returns the number of leases that a consumer holds.
-    pub fn held_by(&self, state: &State<'_>, consumer: &str) -> Result<u64, TableError> {
-        Ok(self.consumer(state, consumer)?.map_or(0, |record| record.leased))
+    pub fn held_by(&self, state: &mut State<'_>, consumer: &str) -> Result<u64, TableError> {
+        Ok(state.consumer(self.room, self.number, consumer)?.map_or(0, |record| record.leased))
     }
 
     /// Returns the leases of a consumer, by item.
@@ -161,7 +161,7 @@ impl Queue {
             record.suspect = record.suspect.or(suspect);
             items.iter().for_each(|item| record.items.add(*item));
         }
-        self.set_consumer(state, consumer, &record);
+        self.set_consumer(state, consumer, record);
         self.header.leased += items.len() as u64;
         Ok(())
     }
@@ -177,11 +177,11 @@ impl Queue {
         let left = record.leased.checked_sub(count);
         record.leased = left.ok_or_else(|| damaged(ConsumerRecord::NAME, "it holds less than is in flight"))?;
         if record.leased == 0 {
-            state.overlay.delete(state.keys.consumer(self.room, self.number, consumer));
+            state.set_consumer(self.room, self.number, consumer, None);
         } else {
             record.suspect = record.suspect.filter(|suspect| !items.contains(suspect));
             items.iter().for_each(|item| record.items.remove(*item));
-            self.set_consumer(state, consumer, &record);
+            self.set_consumer(state, consumer, record);
         }
         let (queue, consumer) = (self.header.name.clone(), consumer.to_owned());
         state.emit(Effect::ConsumerFreed { room: self.room, queue, consumer });

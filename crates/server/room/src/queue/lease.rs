@@ -89,7 +89,7 @@ impl LeaseItems {
     }
 
     /// Returns the maximum number of items that this command may deliver.
-    fn most(&self, state: &State<'_>, queue: &Queue) -> Result<usize, TableError> {
+    fn most(&self, state: &mut State<'_>, queue: &Queue) -> Result<usize, TableError> {
         let settings = &queue.header.settings;
         if settings.state != QueueState::Active {
             return Ok(0);
@@ -111,7 +111,7 @@ impl LeaseItems {
 
     /// Returns the number of items in the queue that are suspected of crashing a consumer. Returns 0 if this command's
     /// consumer may not receive a suspected item now.
-    fn count_deliverable_crash_suspects(&self, state: &State<'_>, queue: &Queue) -> Result<u64, TableError> {
+    fn count_deliverable_crash_suspects(&self, state: &mut State<'_>, queue: &Queue) -> Result<u64, TableError> {
         let suspects = queue.header.suspects.len() as u64;
         if suspects == 0 || self.take {
             return Ok(0);

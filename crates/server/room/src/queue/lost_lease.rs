@@ -142,7 +142,7 @@ impl Queue {
             DisconnectMark::Unmarked if is_shared => FailureKind::SharedLoss,
             DisconnectMark::Unmarked => FailureKind::LeaseEnded,
         };
-        self.set_consumer(state, consumer, &record);
+        self.set_consumer(state, consumer, record);
         Ok(kind)
     }
 }

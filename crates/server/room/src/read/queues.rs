@@ -43,7 +43,7 @@ pub struct QueueView {
 }
 
 impl QueueView {
-    fn of(header: QueueHeader) -> Self {
+    pub(crate) fn of(header: QueueHeader) -> Self {
         let (ready, suspects) = (header.ready(), header.suspects.len() as u64);
         let is_deleted = header.standing == QueueStatus::Deleted;
         let QueueHeader { name, create_time, settings, leased, delayed, grouped, bytes, totals, .. } = header;

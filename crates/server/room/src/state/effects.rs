@@ -74,6 +74,14 @@ impl Effects {
         self.changed_by_command.clear();
     }
 
+    /// Prepares the buffers for the next batch. Shrinks them, so that one large command pins no memory.
+    pub fn shrink(&mut self) {
+        const KEPT_EFFECTS: usize = 4;
+        self.discard_command_effects();
+        self.of_command.shrink_to(KEPT_EFFECTS);
+        self.changed_by_command.shrink_to(KEPT_EFFECTS);
+    }
+
     /// Adds the current command's effects to the log entry's effects. Skips an effect that wakes a queue or consumer if
     /// the log entry already has the same effect.
     pub fn commit_command_effects(&mut self, actor: &Actor) {

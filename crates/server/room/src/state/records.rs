@@ -12,6 +12,7 @@ use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::entry::StateHeader;
 use crate::keys::{Keys, QueueNumber};
 use crate::message::MessageLogSummary;
+use crate::queue::consumer::ConsumerRecord;
 use crate::queue::packed::{lowest_possible_pack_start, scan_packs_from_item_number};
 use crate::queue::{AckedBlock, Backlog, InFlightRecord, Pack, Packed, QueueHeader, ack_block_number_of_item};
 use crate::room::{RoomHeader, RoomState};
@@ -178,6 +179,22 @@ impl State<'_> {
         self.overlay.delete(self.keys.pack(room, queue, first));
         self.overlay.delete(self.keys.bodies(room, queue, first));
         self.records.packs.follow((room, queue, first), None);
+    }
+
+    /// Returns the record of a consumer, or `None` if the consumer holds no lease.
+    pub fn consumer(
+        &mut self,
+        room: RoomUid,
+        queue: QueueNumber,
+        name: &str,
+    ) -> Result<Option<&ConsumerRecord>, TableError> {
+        let State { keys, overlay, records, .. } = self;
+        records.consumers.get(&(room, queue, name.into()), || load(overlay, &keys.consumer(room, queue, name)))
+    }
+
+    pub fn set_consumer(&mut self, room: RoomUid, queue: QueueNumber, name: &str, record: Option<ConsumerRecord>) {
+        super::write(&mut self.overlay, self.keys.consumer(room, queue, name), record.as_ref());
+        self.records.consumers.follow((room, queue, name.into()), record);
     }
 
     /// Returns the record of recent acks for one block of 128 consecutive item numbers.

@@ -7,16 +7,20 @@ use std::sync::Arc;
 
 use conclave_types::{DocumentNumber, DocumentPath, QueueName, RoomUid, SessionId, YjsClient};
 
-use super::ShardHeader;
+use super::{Effects, ShardHeader};
 use crate::cache::{Cache, Undo};
 use crate::document::changes::PathChangeSummary;
 use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::entry::StateHeader;
 use crate::keys::QueueNumber;
 use crate::message::MessageLogSummary;
+use crate::overlay::Journal;
+use crate::queue::consumer::ConsumerRecord;
 use crate::queue::{AckedBlock, InFlightRecord, Pack, QueueHeader};
+use crate::request::RequestFilter;
 use crate::room::RoomHeader;
 use crate::session::SessionRecord;
+use crate::{QueueView, RoomState};
 
 /// Number of cached records allowed in addition to [`MAX_IN_FLIGHT`] and [`MAX_PACKS`]. If the cache exceeds the sum of
 /// the three limits after a batch of log entries is applied, the whole cache is cleared. A cache of that size covers
@@ -40,25 +44,18 @@ const MAX_BATCHES: usize = 1_024;
 pub struct Warm {
     pub(super) shard: Option<ShardHeader>,
     pub(super) records: Records,
+    pub requests: RequestFilter,
+    /// Empty buffers, kept for their memory.
+    pub(super) journal: Journal,
+    pub(super) effects: Effects,
 }
 
 impl Warm {
-    /// Builds the cache of decoded records that is kept from one batch of log entries to the next. `records` must have
-    /// no unwritten changes.
-    pub(super) fn of(shard: ShardHeader, mut records: Records) -> Self {
-        records.in_flight.evict_entries_for_absent_records();
-        records.packs.evict_entries_for_absent_records();
-        if records.in_flight.len() > MAX_IN_FLIGHT {
-            records.in_flight.clear();
-        }
-        if records.packs.len() > MAX_PACKS {
-            records.packs.clear();
-        }
-        records.batches += 1;
-        if records.len() > MAX_RECORDS + MAX_IN_FLIGHT + MAX_PACKS || records.batches >= MAX_BATCHES {
-            records.clear();
-        }
-        Warm { shard: Some(shard), records }
+    /// Returns a queue of an active room, as the last batch left it. Returns `None` if that would need a read.
+    pub fn queue(&self, room: RoomUid, name: &QueueName) -> Option<QueueView> {
+        self.records.rooms.peek(&room).filter(|header| header.state == RoomState::Active)?;
+        let number = self.records.queue_numbers.peek(&(room, name.clone()))?;
+        self.records.queues.peek(&(room, *number)).cloned().map(QueueView::of)
     }
 }
 
@@ -82,12 +79,32 @@ pub(super) struct Records {
     /// Packs (records shared by several queue items), keyed by the number of each pack's first item. This cache is
     /// write-through: each change to a pack also goes to the current batch's pending writes at once.
     pub packs: Cache<(RoomUid, QueueNumber, u64), Arc<Pack>>,
+    /// Records of the consumers of queues. This cache is write-through too.
+    pub consumers: Cache<(RoomUid, QueueNumber, Arc<str>), ConsumerRecord>,
     /// Number of batches that have finished since the caches were last cleared.
     batches: usize,
 }
 
 impl Records {
-    fn all(&mut self) -> [&mut dyn Undo; 13] {
+    /// Returns the records that stay cached for the next batch. There must be no unwritten changes.
+    pub fn trimmed(mut self) -> Self {
+        self.in_flight.evict_entries_for_absent_records();
+        self.packs.evict_entries_for_absent_records();
+        self.consumers.evict_entries_for_absent_records();
+        if self.in_flight.len() > MAX_IN_FLIGHT {
+            self.in_flight.clear();
+        }
+        if self.packs.len() > MAX_PACKS {
+            self.packs.clear();
+        }
+        self.batches += 1;
+        if self.len() > MAX_RECORDS + MAX_IN_FLIGHT + MAX_PACKS || self.batches >= MAX_BATCHES {
+            self.clear();
+        }
+        self
+    }
+
+    fn all(&mut self) -> [&mut dyn Undo; 14] {
         [
             &mut self.rooms,
             &mut self.queue_numbers,
@@ -102,6 +119,7 @@ impl Records {
             &mut self.acked,
             &mut self.in_flight,
             &mut self.packs,
+            &mut self.consumers,
         ]
     }
 
@@ -136,7 +154,7 @@ mod tests {
 
     #[test]
     fn record_that_no_batch_uses_leaves_the_cache_in_time() {
-        let finish_batch = |records, _| Warm::of(ShardHeader::NEW, records).records;
+        let finish_batch = |records: Records, _| records.trimmed();
         let mut records = Records::default();
         for _ in 0..2 {
             records.rooms.follow(RoomUid { slot: Slot(1), number: RoomNumber(1) }, None);

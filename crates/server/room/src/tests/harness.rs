@@ -56,6 +56,7 @@ impl Shard {
     }
 
     pub fn entry(&mut self, commands: Vec<Command>) -> Applied {
+        self.warm.requests.check_answers();
         let mut batch = Batch::new(SHARD, &self.tables, std::mem::take(&mut self.warm)).unwrap();
         let applied = batch.apply(Stamp { level: self.level, ..stamp(self.now) }, commands).unwrap();
         let (writes, warm) = batch.finish();
