@@ -1,8 +1,9 @@
 //! Pools the gateway's HTTP/2 connections to hosts.
 //!
-//! A pool has four connections to each host. The h2 crate guards a connection with one lock, so a single
-//! connection can use only one core. A call uses the connection with the fewest streams. Connections are opened lazily
-//! and reopened after a failure. The gateway pings idle connections, so that calls do not hang on a connection to a
+//! A pool has up to four connections to each host. The h2 crate guards a connection with one lock, so a single
+//! connection can use only one core. But frames share a system call only within a connection, so calls are spread over
+//! no more connections than the runtime has workers, until these are crowded. Connections are opened lazily and
+//! reopened after a failure. The gateway pings idle connections, so that calls do not hang on a connection to a
 //! host that has vanished.
 
 use std::collections::HashMap;
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use conclave_network::{HTTP2_FRAME_BYTES, Network};
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tonic::body::Body;
 use tonic::transport::{Channel, Endpoint};
 use tower::ServiceExt;
@@ -20,6 +22,8 @@ use crate::bundles::Bundler;
 use crate::retry::Failure;
 
 const CONNECTIONS_PER_HOST: usize = 4;
+/// Number of streams from which a connection is crowded. A host allows four times as many.
+const CROWDED_STREAMS: usize = 1_024;
 /// HTTP/2 flow-control window of one stream. Limits how much of a host's response the gateway buffers for a client that
 /// has stopped reading.
 pub const STREAM_WINDOW_BYTES: u32 = 256 << 10;
@@ -45,6 +49,8 @@ pub struct HostConnections {
     address: Arc<str>,
     pub bundler: Bundler,
     connections: Vec<Connection>,
+    /// Number of the first connections that take all calls until they are crowded.
+    preferred: usize,
 }
 
 #[derive(Debug)]
@@ -113,6 +119,7 @@ impl HostConnections {
             address: address.clone(),
             bundler: Bundler::default(),
             connections: (0..CONNECTIONS_PER_HOST).map(|_| connection()).collect(),
+            preferred: Handle::current().metrics().num_workers().min(CONNECTIONS_PER_HOST),
         })
     }
 
@@ -128,10 +135,11 @@ impl HostConnections {
     }
 
     fn least_loaded_connection(&self) -> (Channel, OpenStreamGuard) {
-        let connection = self
-            .connections
-            .iter()
-            .min_by_key(|connection| connection.streams.load(Ordering::Relaxed))
+        let streams = |connection: &&Connection| connection.streams.load(Ordering::Relaxed);
+        let least_loaded = |count| self.connections.iter().take(count).min_by_key(streams);
+        let connection = least_loaded(self.preferred)
+            .filter(|connection| streams(connection) < CROWDED_STREAMS)
+            .or_else(|| least_loaded(CONNECTIONS_PER_HOST))
             .expect("a host has connections");
         connection.streams.fetch_add(1, Ordering::Relaxed);
         (connection.channel.clone(), OpenStreamGuard(connection.streams.clone()))
@@ -237,14 +245,15 @@ mod tests {
         false
     }
 
-    #[test]
-    fn calls_spread_over_the_connections() {
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let _entered = runtime.enter();
+    #[tokio::test]
+    async fn one_worker_uses_one_connection_until_it_is_crowded() {
         let host = HostConnections::new(&"127.0.0.1:1".into(), &Pool::new(Network::System)).unwrap();
-        let guards: Vec<_> = (0..8).map(|_| host.least_loaded_connection().1).collect();
-        assert!(host.connections.iter().all(|connection| connection.streams.load(Ordering::Relaxed) == 2));
+        let open = |count| (0..count).map(|_| host.least_loaded_connection().1).collect::<Vec<_>>();
+        let streams = || host.connections.iter().map(|one| one.streams.load(Ordering::Relaxed)).collect::<Vec<_>>();
+        let guards = (open(CROWDED_STREAMS), streams(), open(6));
+        assert_eq!(guards.1, [CROWDED_STREAMS, 0, 0, 0]);
+        assert_eq!(streams(), [CROWDED_STREAMS, 2, 2, 2]);
         drop(guards);
-        assert!(host.connections.iter().all(|connection| connection.streams.load(Ordering::Relaxed) == 0));
+        assert_eq!(streams(), [0; CONNECTIONS_PER_HOST]);
     }
 }
