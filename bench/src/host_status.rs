@@ -1,6 +1,6 @@
 //! Reads a host's storage counters through the admin API.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result};
 use conclave_cluster::{ClusterToken, proof};
@@ -25,6 +25,8 @@ pub struct Counters {
     pub leading: usize,
     pub syncs: u64,
     pub wal_bytes: u64,
+    /// Number of entries in the logs of all groups on the host, including purged ones.
+    pub entries: u64,
     pub families: BTreeMap<String, Family>,
     /// Last applied log index of each shard on the host.
     pub applied: BTreeMap<u32, Option<u64>>,
@@ -82,7 +84,10 @@ impl HostStatusClient {
             Log { appended: end(last), kept: end(last).saturating_sub(end(purged)) }
         };
         let logs = status.shards.iter().map(|shard| (shard.shard, log(shard.last_index, shard.purged_index)));
+        // The shards of a group report the same replica and log.
+        let groups: BTreeSet<_> = status.shards.iter().map(|shard| (shard.replica_id, shard.last_index)).collect();
         Ok(Counters {
+            entries: groups.into_iter().map(|(_, last)| log(last, None).appended).sum(),
             logs: logs.collect(),
             leading: status.shards.iter().filter(|shard| shard.leading).count(),
             syncs: engine.syncs,
@@ -113,6 +118,7 @@ impl Counters {
             leading: self.leading,
             syncs: self.syncs - before.syncs,
             wal_bytes: self.wal_bytes - before.wal_bytes,
+            entries: self.entries.saturating_sub(before.entries),
             families: self.families.iter().map(family).collect(),
             applied: self.applied.clone(),
             logs: self.logs.iter().map(log).collect(),
@@ -133,6 +139,7 @@ pub fn sum(hosts: &[Counters]) -> Counters {
         total.leading += host.leading;
         total.syncs += host.syncs;
         total.wal_bytes += host.wal_bytes;
+        total.entries += host.entries;
         for (name, family) in &host.families {
             let into = total.families.entry(name.clone()).or_default();
             into.operations += family.operations;

@@ -11,6 +11,7 @@ pub mod backup;
 pub mod bench;
 pub mod chat;
 pub mod commit;
+pub mod counts;
 pub mod curves;
 pub mod disk_probe;
 pub mod document;

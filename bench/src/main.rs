@@ -55,6 +55,8 @@ cargo xtask bench [what]
              the processor time of schedules that wait, and the time to send the items of those that are due at once
   neighbours [--clients 256]
              a quiet project's p99 beside a project that writes, reads, uploads, edits documents or fans out
+  counts [load…]
+             log entries, gets, allocations, polls and socket calls of an operation over 1,000 rooms, in the test build
   etcd rooms, nats rooms, yjs rooms
              writes over 1,000 rooms with default settings, beside etcd, NATS JetStream or Hocuspocus
   backup [--small-mib 512] [--large-mib 5120]
@@ -111,6 +113,7 @@ async fn run(what: &str) -> Result<()> {
         "jobs",
         "backup",
         "neighbours",
+        "counts",
     ];
     if !known.contains(&what) && !apart.contains(&what) {
         bail!("there is no bench `{what}`\n\n{USAGE}");
@@ -141,6 +144,9 @@ async fn run(what: &str) -> Result<()> {
     }
     if what == "neighbours" {
         return publish(what, &conclave_bench::neighbours::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
+    }
+    if what == "counts" {
+        return publish(what, &conclave_bench::counts::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
     }
     if what == "moves" {
         return publish(what, &moves::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);

@@ -8,8 +8,9 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 29] = [
+const RUNS: [&str; 30] = [
     "all",
+    "counts",
     "curves",
     "commit",
     "tls",

@@ -164,6 +164,9 @@ fn run() -> Result<ExitCode> {
         "advisories" => deny::advisories(&Cargo::find()?),
         "fix" => checks::fix(&prepared_quick_build(Purpose::Build)?),
         "bench" if rest.first().is_some_and(|what| what == "everything") => everything::run(),
+        "bench" if rest.first().is_some_and(|what| what == "counts") => {
+            bench_counts(&prepared_quick_build(Purpose::Build)?, &rest)
+        }
         "bench" => match comparison::Peer::named(&rest) {
             Some(peer) => comparison::run(&prepared(peer.purpose())?, peer, &rest),
             None => bench(&prepared(Purpose::Build)?, &rest),
@@ -246,6 +249,15 @@ fn bench(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let generator = cargo.build_load_generator(cargo::BENCHMARKS)?;
     let mut command = Command::new(generator);
     command.args(arguments).env("CONCLAVE_BIN", product).envs([ONE_WORKER]).current_dir(cargo.root());
+    replace_process(command)
+}
+
+/// Uses the test build, because only that has the counters.
+fn bench_counts(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
+    let artifacts = build.build_for_tests(&["--bin=conclave", "--bin", cargo::BENCHMARKS])?;
+    let mut command = Command::new(artifacts.binary(cargo::BENCHMARKS)?);
+    command.args(arguments).env("CONCLAVE_BIN", artifacts.binary("conclave")?);
+    command.envs([ONE_WORKER]).current_dir(build.cargo.root());
     replace_process(command)
 }
 
