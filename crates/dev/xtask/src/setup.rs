@@ -81,6 +81,7 @@ const NEEDS: &[Need] = &[
     wanted(Purpose::Faults, "Node", "nodejs npm", crate::packages::has_node),
     wanted(Purpose::Faults, "ShellCheck", "shellcheck", || is_program_installed("shellcheck")),
     wanted(Purpose::FullForm, "protoc with its protos", "protobuf-compiler libprotobuf-dev", has_protoc),
+    wanted(Purpose::FullForm, "Firefox", "firefox-esr", || is_program_installed("firefox-esr")),
     wanted(Purpose::FullForm, "a keychain", "gnome-keyring dbus-daemon dbus-bin", has_keychain),
     wanted(Purpose::FullForm, "Docker", DOCKER, || ["dockerd", "docker"].into_iter().all(is_program_installed)),
     wanted(Purpose::FullForm, "Podman", PODMAN, has_podman),
