@@ -3,15 +3,19 @@
 import { readFileSync } from "node:fs";
 import { connect } from "conclave-client";
 
-const ROOMS = 1000;
-const [address, ...numbers] = process.argv.slice(2);
+const [jobsPerRoom, address, ...numbers] = process.argv.slice(2);
 const [jobs, concurrency] = numbers.map(Number);
 const client = connect({ address });
-for (let number = 0; number < ROOMS; number++) {
-  const room = await client.room(`chat-${number}`, { create: true });
-  await room.queue("jobs").sendMany(Array.from({ length: jobs / ROOMS }, (_, id) => ({ id, text: "x".repeat(100) })));
-  await room.close();
+const items = Array.from({ length: Number(jobsPerRoom) }, (_, id) => ({ id, text: "x".repeat(100) }));
+let filled = 0;
+async function fill() {
+  while (filled < jobs / items.length) {
+    const room = await client.room(`chat-${filled++}`, { create: true });
+    await room.queue("jobs").sendMany(items);
+    await room.close();
+  }
 }
+await Promise.all(Array.from({ length: concurrency }, fill));
 
 const pool = client.queue("jobs");
 const stop = new AbortController();

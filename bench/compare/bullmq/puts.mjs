@@ -1,27 +1,41 @@
-// Times unary puts over many rooms, and the library's CPU for each: `puts.mjs ADDRESS PUTS IN_FLIGHT [ROOMS]`.
+// Puts into many rooms with Conclave's TypeScript library. See ../src/libraries/puts.rs.
 
-import { readFileSync } from "node:fs";
-import { RoomExists, connect } from "conclave-client";
+import { connect } from "conclave-client";
 
-const [address, ...numbers] = process.argv.slice(2);
-const [puts, inFlight, rooms = 1000] = numbers.map(Number);
+const VALUE = "x".repeat(254);
+const [address, form, ...numbers] = process.argv.slice(2);
+const [roomCount, clients, warmUpSeconds, seconds] = numbers.map(Number);
 const client = connect({ address });
-for (let number = 0; number < rooms; number++) {
-  await client.raw.createRoom({ name: `rooms/puts-${number}` }).catch((error) => {
-    if (!(error instanceof RoomExists)) throw error;
-  });
-}
+const rooms = [];
+while (form === "put" && rooms.length < roomCount) rooms.push(await client.room(`r${rooms.length}`));
 
-const value = new TextEncoder().encode(JSON.stringify("x".repeat(100)));
-let started = 0;
-async function put() {
-  while (started < puts) await client.raw.putEntry({ name: `rooms/puts-${started++ % rooms}/state/key`, value });
+const value = new TextEncoder().encode(JSON.stringify(VALUE));
+const put = {
+  put: (number, key) => rooms[number].state.put(key, VALUE),
+  raw: (number, key) => client.raw.putEntry({ name: `rooms/r${number}/state/${key}`, value }),
+  async open(number, key) {
+    const room = await client.room(`r${number}`);
+    await room.state.put(key, VALUE);
+    await room.close();
+  },
+}[form];
+
+const latencies = {};
+const from = performance.now() + 1000 * warmUpSeconds;
+const until = from + 1000 * seconds;
+let puts = 0;
+async function repeat(_, first) {
+  for (let number = first, began = performance.now(); began < until; number += clients, puts++) {
+    await put(number % roomCount, `k${first}`);
+    const now = performance.now();
+    const microseconds = 10 * Math.round(100 * (now - began));
+    if (from <= now && now < until) latencies[microseconds] = (latencies[microseconds] ?? 0) + 1;
+    began = now;
+  }
 }
-const [began, cpuBefore] = [performance.now(), process.cpuUsage()];
-await Promise.all(Array.from({ length: inFlight }, put));
-const seconds = (performance.now() - began) / 1000;
+const cpuBefore = process.cpuUsage();
+await Promise.all(Array.from({ length: clients }, repeat));
 const { user, system } = process.cpuUsage(cpuBefore);
 
 await client.close();
-const { version } = JSON.parse(readFileSync(new URL("node_modules/conclave-client/package.json", import.meta.url)));
-console.log(JSON.stringify({ seconds, cpu_us_per_put: Math.round((10 * (user + system)) / puts) / 10, version }));
+console.log(JSON.stringify({ latencies_us: latencies, cpu_us_per_put: Math.round((user + system) / puts) }));

@@ -1,27 +1,42 @@
-"""Times puts over many rooms, and the library's CPU for each: `puts.py ADDRESS PUTS IN_FLIGHT [ROOMS]`."""
+"""Puts into many rooms with the Python library. See ../src/libraries/puts.rs."""
 
 import asyncio
 import json
 import sys
 import time
-from importlib.metadata import version
+from collections import Counter
 
 import conclave
 
+VALUE = "x" * 254
 
-async def main(address: str, puts: int, in_flight: int, room_count: int = 1000) -> None:
-    numbers = iter(range(puts))
 
-    async def put() -> None:
-        for number in numbers:
-            await rooms[number % room_count].state.put("key", "x" * 100)
+async def main(address: str, form: str, room_count: int, clients: int, warm_up: float, seconds: float) -> None:
+    async def put(number: int, key: str) -> None:
+        await rooms[number].state.put(key, VALUE)
 
+    async def open_and_put(number: int, key: str) -> None:
+        room = await client.room(f"r{number}")
+        await room.state.put(key, VALUE)
+        await room.close()
+
+    async def repeat(first: int) -> int:
+        puts = 0
+        while (began := time.perf_counter()) < start + seconds:
+            await write((first + puts * clients) % room_count, f"k{first}")
+            puts += 1
+            if start <= (now := time.perf_counter()) < start + seconds:
+                latencies[10 * round(1e5 * (now - began))] += 1
+        return puts
+
+    write = {"put": put, "open": open_and_put}[form]
+    latencies: Counter[int] = Counter()
     async with conclave.connect(address) as client:
-        rooms = [await client.room(f"puts-{number}", create=True) for number in range(room_count)]
-        start, cpu_start = time.perf_counter(), time.process_time()
-        await asyncio.gather(*(put() for _ in range(in_flight)))
-        seconds, cpu_us = time.perf_counter() - start, (time.process_time() - cpu_start) / puts * 1e6
-    print(json.dumps({"seconds": seconds, "cpu_us_per_put": round(cpu_us, 1), "version": version("conclave-client")}))
+        rooms = await asyncio.gather(*(client.room(f"r{number}") for number in range(room_count)))
+        start, cpu_start = time.perf_counter() + warm_up, time.process_time()
+        puts = sum(await asyncio.gather(*map(repeat, range(clients))))
+        cpu_us = (time.process_time() - cpu_start) / puts * 1e6
+    print(json.dumps({"latencies_us": latencies, "cpu_us_per_put": round(cpu_us)}))
 
 
-asyncio.run(main(sys.argv[1], *map(int, sys.argv[2:])))
+asyncio.run(main(sys.argv[1], sys.argv[2], int(sys.argv[3]), int(sys.argv[4]), float(sys.argv[5]), float(sys.argv[6])))

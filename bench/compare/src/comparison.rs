@@ -48,13 +48,24 @@ pub async fn run_systems_alternately<S: Copy, T>(
     name: impl Fn(S) -> &'static str,
     turn: impl AsyncFn(S) -> Result<T>,
 ) -> Result<Vec<Turns<S, T>>> {
+    alternate(usual, TURN_TIMEOUT, order, name, turn).await
+}
+
+/// Like [`run_systems_alternately`], with another time limit for a turn.
+pub async fn alternate<S: Copy, T>(
+    usual: usize,
+    time_limit: Duration,
+    order: &[S],
+    name: impl Fn(S) -> &'static str,
+    turn: impl AsyncFn(S) -> Result<T>,
+) -> Result<Vec<Turns<S, T>>> {
     let mut all: Vec<Turns<S, T>> = order.iter().map(|system| Turns { system: *system, turns: Vec::new() }).collect();
     let rounds = rounds(usual)?;
     for round in 1..=rounds {
         for turns in &mut all {
             let name = name(turns.system);
             println!("round {round} of {rounds}: {name}");
-            let turn = tokio::time::timeout(TURN_TIMEOUT, turn(turns.system)).await;
+            let turn = tokio::time::timeout(time_limit, turn(turns.system)).await;
             turns.turns.push(turn.with_context(|| format!("{name} does not end its turn"))?.context(name)?);
         }
     }

@@ -3,6 +3,7 @@
 //! Each system has a program that gets the arguments `ADDRESS JOBS CONCURRENCY`. It fills a queue, drains it with an
 //! empty handler, and prints `{"seconds": …, "version": …}` for the draining.
 
+pub mod puts;
 mod python;
 mod typescript;
 
@@ -27,13 +28,23 @@ const CONCURRENCY: u32 = 64;
 const ROUNDS: usize = 5;
 /// Durability label of the result rows.
 const FSYNC: &str = "always";
-const LANGUAGES: [(&str, Install); 3] =
-    [("typescript", typescript::pair), ("python", python::pair), ("pool", typescript::pool)];
+const GROUPS: [Group; 4] = [
+    Group { name: "typescript", install: typescript::pair, jobs: JOBS, target: Some(1.0) },
+    Group { name: "python", install: python::pair, jobs: JOBS, target: Some(1.0) },
+    Group { name: "pool", install: |folder| typescript::pool(folder, 30), jobs: JOBS, target: Some(1.3) },
+    Group { name: "sparse-pool", install: |folder| typescript::pool(folder, 1), jobs: 10_000, target: None },
+];
 
-/// Installs the programs of one language in an empty folder.
-type Install = fn(&Path) -> Result<Pair>;
+struct Group {
+    name: &'static str,
+    /// Installs the group's programs in an empty folder.
+    install: fn(&Path) -> Result<Pair>,
+    jobs: u32,
+    /// The ratio of the rates that Conclave should reach.
+    target: Option<f64>,
+}
 
-/// The command lines of the two programs of one language.
+/// The command lines of the two programs of one group.
 pub struct Pair {
     ours: Vec<String>,
     theirs: Vec<String>,
@@ -53,53 +64,53 @@ struct Turn {
     version: String,
 }
 
-/// Measures the given languages or, if none is given, all.
-pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
-    for group in groups {
-        let is_known = LANGUAGES.iter().any(|(language, _)| *language == group.as_str());
-        ensure!(is_known, "there is no `{group}`; there are typescript, python, pool");
+/// Measures the named groups or, if none is named, all.
+pub async fn run(names: &[String]) -> Result<Vec<Row>> {
+    let known = GROUPS.map(|group| group.name);
+    for name in names {
+        ensure!(known.contains(&name.as_str()), "there is no `{name}`; there are {}", known.join(", "));
     }
     let mut rows = Vec::new();
-    for (language, install) in LANGUAGES {
-        if groups.is_empty() || groups.iter().any(|group| group == language) {
+    for group in GROUPS {
+        if names.is_empty() || names.iter().any(|name| name == group.name) {
             let folder = tempfile::tempdir()?;
-            rows.extend(Box::pin(compare(language, &install(folder.path())?)).await?);
+            rows.extend(Box::pin(compare(&group, &(group.install)(folder.path())?)).await?);
         }
     }
     Ok(rows)
 }
 
-async fn compare(language: &str, pair: &Pair) -> Result<Vec<Row>> {
+async fn compare(group: &Group, pair: &Pair) -> Result<Vec<Row>> {
     let rival = match pair.rival {
         Rival::BullMq => "bullmq",
         Rival::NatsPy => "nats-py",
     };
     let turn = async |system: &'static str| match pair.rival {
-        _ if system == OURS => Box::pin(on_conclave(&pair.ours)).await,
-        Rival::BullMq => Box::pin(on_redis(&pair.theirs)).await,
-        Rival::NatsPy => Box::pin(on_jetstream(&pair.theirs)).await,
+        _ if system == OURS => Box::pin(on_conclave(&pair.ours, group.jobs)).await,
+        Rival::BullMq => Box::pin(on_redis(&pair.theirs, group.jobs)).await,
+        Rival::NatsPy => Box::pin(on_jetstream(&pair.theirs, group.jobs)).await,
     };
     let all = run_systems_alternately(ROUNDS, &[OURS, rival], |system| system, turn).await?;
     let rates = |system: usize| Vec::from_iter(all[system].turns.iter().map(|turn| turn.rate));
     let version = |system: usize| all[system].turns.first().map(|turn| turn.version.clone()).unwrap_or_default();
-    let config = format!("{language}, {CONCURRENCY} handlers");
+    let config = format!("{}, {CONCURRENCY} handlers", group.name);
     let rate_row = |system: usize| {
         Row::new("jobs", &config, median(rates(system)), "jobs/s").of(all[system].system, &version(system), FSYNC)
     };
     let ratios = Ratios::of(rates(0), rates(1));
     let ratio = Row::new("jobs: rate, ours to theirs", &config, ratios.median(), "x").detail(ratios.each());
     let ratio = ratio.of(&format!("{OURS} to {rival}"), &format!("{} to {}", version(0), version(1)), FSYNC);
-    Ok(vec![rate_row(0), rate_row(1), ratio.target(Target::AtLeast(1.0))])
+    Ok(vec![rate_row(0), rate_row(1), Row { target: group.target.map(Target::AtLeast), ..ratio }])
 }
 
-async fn on_conclave(program: &[String]) -> Result<Turn> {
+async fn on_conclave(program: &[String], jobs: u32) -> Result<Turn> {
     let bench = Bench::start_without_leader_balancing().await?;
     bench.cluster.wait_for_latest_feature_level().await?;
     bench.cluster.client_with_room("bench", "bench").await?;
-    measure(program, &bench.cluster.address(), &bench.cluster.token("bench").await?).await
+    measure(program, jobs, &bench.cluster.address(), &bench.cluster.token("bench").await?).await
 }
 
-async fn on_redis(program: &[String]) -> Result<Turn> {
+async fn on_redis(program: &[String], jobs: u32) -> Result<Turn> {
     let (folder, address) = (tempfile::tempdir()?, free_address()?);
     let (host, port) = address.rsplit_once(':').context("an address without a port")?;
     let data = folder.path().display().to_string();
@@ -107,23 +118,28 @@ async fn on_redis(program: &[String]) -> Result<Turn> {
     command.extend(["--save", "", "--appendonly", "yes", "--appendfsync", "always"]);
     let _server = start("redis", &command, &[], folder.path())?;
     eventually("Redis", || async { listens(&address) }).await?;
-    measure(program, &address, "").await
+    measure(program, jobs, &address, "").await
 }
 
-async fn on_jetstream(program: &[String]) -> Result<Turn> {
+async fn on_jetstream(program: &[String], jobs: u32) -> Result<Turn> {
     let nats = Nats::start(Fsync::Always).await?;
     let leader = nats.stream("jobs").await?;
-    measure(program, &nats.addresses[leader], "").await
+    measure(program, jobs, &nats.addresses[leader], "").await
 }
 
-async fn measure(program: &[String], address: &str, token: &str) -> Result<Turn> {
-    let (binary, arguments) = program.split_first().context("an empty command")?;
-    let mut command = Command::new(binary);
-    command.args(arguments).arg(address).args([JOBS.to_string(), CONCURRENCY.to_string()]);
-    let output = command.env("CONCLAVE_TOKEN", token).stdin(Stdio::null()).kill_on_drop(true).output().await?;
-    ensure!(output.status.success(), "{program:?} failed: {}", String::from_utf8_lossy(&output.stderr));
-    let result: Value = serde_json::from_slice(&output.stdout)?;
-    let rate = f64::from(JOBS) / result["seconds"].as_f64().context("the result has no `seconds`")?;
+async fn measure(program: &[String], jobs: u32, address: &str, token: &str) -> Result<Turn> {
+    let result = run_program(program, &[address.to_owned(), jobs.to_string(), CONCURRENCY.to_string()], token).await?;
+    let rate = f64::from(jobs) / result["seconds"].as_f64().context("the result has no `seconds`")?;
     println!("  {rate:.0} jobs/s");
     Ok(Turn { rate, version: result["version"].as_str().unwrap_or_default().to_owned() })
+}
+
+/// Returns the JSON that the program prints.
+async fn run_program(program: &[String], arguments: &[String], token: &str) -> Result<Value> {
+    let (binary, first_arguments) = program.split_first().context("an empty command")?;
+    let mut command = Command::new(binary);
+    command.args(first_arguments).args(arguments);
+    let output = command.env("CONCLAVE_TOKEN", token).stdin(Stdio::null()).kill_on_drop(true).output().await?;
+    ensure!(output.status.success(), "{program:?} failed: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(serde_json::from_slice(&output.stdout)?)
 }

@@ -47,10 +47,16 @@ cargo xtask bench rabbitmq   ours beside a quorum queue of RabbitMQ
 cargo xtask bench yjs        ours beside Hocuspocus and y-websocket; of all works those of the groups that are named
 cargo xtask bench etcd       key-value state beside etcd; all groups, or those named: put cas get watch increment size
 cargo xtask bench calls      calls beside NATS request-reply, and idle SDK connections; both, or one of: rate idle
-cargo xtask bench libraries  workers beside BullMQ and nats-py; all, or one of: typescript python pool
+cargo xtask bench libraries  workers beside BullMQ and nats-py; all, or some of: typescript python pool sparse-pool
 cargo xtask bench tables     tables beside LanceDB, and the recall of memories; both, or one of: lancedb locomo
 cargo xtask bench files      files beside the object store of NATS, and beside small writes; or one of: rate latency
-cargo xtask bench etcd rooms writes over 1,000 rooms with default settings; also `nats rooms` and `yjs rooms`
+cargo xtask bench etcd rooms puts over 1,000 rooms with default settings; all loads, or some of: ids plain few-ids
+                             few-plain one-room-ids one-room-plain bundles python python-open typescript typescript-raw
+                             typescript-open neighbour
+cargo xtask bench nats rooms sends; all loads, or some of: bundles ids plain message-ids streams
+cargo xtask bench yjs rooms  document updates
+
+With --long, `rooms` runs its first load, or those named, for 15 minutes, and measures the last five.
 
 With CONCLAVE_BENCH_BEFORE=<binary>, `nats` and `yjs` do their works beside that earlier build of ours instead.
 ";
@@ -70,14 +76,17 @@ async fn main() -> ExitCode {
 
 async fn run(what: &str) -> Result<()> {
     let groups: Vec<String> = std::env::args().skip(2).collect();
-    if groups == ["rooms"] {
+    if let [first, arguments @ ..] = &groups[..]
+        && first == "rooms"
+    {
         let rows = match what {
-            "etcd" => Box::pin(state::rooms::run()).await?,
-            "nats" => Box::pin(rooms::beside_nats()).await?,
-            "yjs" => Box::pin(yjs::rooms::run()).await?,
+            "etcd" => Box::pin(state::rooms::run(arguments)).await?,
+            "nats" => Box::pin(rooms::sends::run(arguments)).await?,
+            "yjs" => Box::pin(yjs::rooms::run(arguments)).await?,
             _ => bail!("there is no comparison `{what} rooms`\n\n{USAGE}"),
         };
-        let path = report::publish(Path::new(RESULTS), &format!("{what}-rooms"), &rows)?;
+        let suffix = if arguments.iter().any(|argument| argument == "--long") { "-long" } else { "" };
+        let path = report::publish(Path::new(RESULTS), &format!("{what}-rooms{suffix}"), &rows)?;
         println!("\n{}\n{}", report::machine(), path.display());
         return Ok(());
     }

@@ -12,23 +12,28 @@ use super::{Pair, Rival};
 const BULLMQ: &str = "CONCLAVE_BULLMQ";
 
 pub fn pair(folder: &Path) -> Result<Pair> {
-    install(folder, "ours.mjs")
+    beside_bullmq(install(folder, "ours.mjs")?)
 }
 
-pub fn pool(folder: &Path) -> Result<Pair> {
-    install(folder, "pool.mjs")
+pub fn pool(folder: &Path, jobs_per_room: u32) -> Result<Pair> {
+    beside_bullmq([install(folder, "pool.mjs")?, vec![jobs_per_room.to_string()]].concat())
 }
 
-fn install(folder: &Path, ours: &str) -> Result<Pair> {
-    let bullmq = std::env::var(BULLMQ).context("start this with `cargo xtask bench libraries`")?;
-    let root = checkout::root();
-    let status = Command::new("node").arg(root.join("clients/typescript/test/install.mjs")).arg(folder).status()?;
+/// Returns the command line of a program in `bench/compare/bullmq` that uses the library.
+pub fn install(folder: &Path, program: &str) -> Result<Vec<String>> {
+    let installer = checkout::root().join("clients/typescript/test/install.mjs");
+    let status = Command::new("node").arg(installer).arg(folder).status()?;
     ensure!(status.success(), "the TypeScript library cannot be installed: {status}");
-    // Node looks for packages beside the program.
-    let command = |program: &str, packages: &Path| -> Result<Vec<String>> {
-        std::fs::copy(root.join("bench/compare/bullmq").join(program), packages.join(program))?;
-        Ok(vec!["node".to_owned(), packages.join(program).display().to_string()])
-    };
-    let (ours, theirs) = (command(ours, &folder.join("app"))?, command("theirs.mjs", Path::new(&bullmq))?);
-    Ok(Pair { ours, theirs, rival: Rival::BullMq })
+    command(program, &folder.join("app"))
+}
+
+fn beside_bullmq(ours: Vec<String>) -> Result<Pair> {
+    let bullmq = std::env::var(BULLMQ).context("start this with `cargo xtask bench libraries`")?;
+    Ok(Pair { ours, theirs: command("theirs.mjs", Path::new(&bullmq))?, rival: Rival::BullMq })
+}
+
+/// Copies the program to its packages, because Node looks for them beside it.
+fn command(program: &str, packages: &Path) -> Result<Vec<String>> {
+    std::fs::copy(checkout::root().join("bench/compare/bullmq").join(program), packages.join(program))?;
+    Ok(vec!["node".to_owned(), packages.join(program).display().to_string()])
 }

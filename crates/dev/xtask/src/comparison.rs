@@ -77,7 +77,7 @@ pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> 
     let product = cargo.named_or_shipped_binary()?;
     let mut command = Command::new(cargo.build_load_generator(COMPARISON)?);
     command.args(arguments).env("CONCLAVE_BIN", product).envs([ONE_WORKER]).envs(brought).current_dir(cargo.root());
-    if peer == Peer::Libraries {
+    if peer == Peer::Libraries || peer == Peer::Etcd && arguments.get(1).is_some_and(|group| group == "rooms") {
         for pins in [&packages::TYPESCRIPT_LIBRARY, &packages::BULLMQ, &packages::PYTHON_LIBRARY] {
             command.env(pins.variable, pins.installed(cargo.root(), &cargo.tools())?);
         }
