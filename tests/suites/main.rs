@@ -37,6 +37,7 @@ mod mishaps;
 mod mutation_targets;
 mod oidc;
 mod operation;
+mod own_rooms;
 mod page;
 mod parc;
 mod parc_import;

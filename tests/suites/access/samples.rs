@@ -12,6 +12,7 @@ mod memories;
 mod routes;
 mod services;
 mod tables;
+mod trash;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -49,6 +50,7 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
     client.create_room(request!(CreateRoomRequest { name: room, metadata: metadata })).await?;
     let samples = match method.path.trim_start_matches("/conclave.v1.").split('/').next().unwrap_or_default() {
         "RoomService" | "SessionService" => room_and_session_samples(room),
+        "RoomGroupService" => room_groups(room),
         "MessagingService" => messages(room),
         "HistoryService" => Box::pin(history(client, room)).await?,
         "StateService" => state(client, room).await?,
@@ -82,9 +84,11 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
         "RunService" => runs(client, room).await?,
         "SupervisorService" => Box::pin(services::samples(&fixture.user(&fixture.key).await?, room)).await?,
         "ArchiveService" => Box::pin(archives::samples(fixture, room)).await?,
+        "TrashService" => Box::pin(trash::samples(client, method.name, room)).await?,
+        "TrashRecordService" => trash::records(room),
         "RoomRecordService" => archives::records(room),
         "OutboxService" => vec![sample(request!(ReceiveOutboxEventsRequest { parent: "shards/0" }))],
-        "ProjectService" => projects(fixture).await?,
+        "ProjectService" => projects(fixture, method).await?,
         "ClusterService" => Box::pin(cluster::samples(fixture)).await?,
         service => bail!("add sample requests for {service} to samples.rs"),
     };
@@ -145,12 +149,21 @@ fn room_and_session_samples(room: &str) -> Vec<Sample> {
         sample(request!(GetRoomRequest { name: room })),
         sample(ListRoomsRequest::default()).not_needing_existing_room(),
         sample(request!(UpdateRoomRequest { name: room, metadata: [("a".to_owned(), "b".to_owned())] })),
+        sample(request!(LockRoomRequest { name: room })),
         sample(request!(DeleteRoomRequest { name: room })),
         sample(request!(CommitRequest { parent: room, writes: [write] })).needing(Scope::StateWrite),
         sample(request!(WatchRoomRequest { name: room, topics: [Topic::Messages as i32] }))
             .needing(Scope::MessagingRead),
         sample(request!(ClientFrame { body: hello })).needing(Scope::None),
         sample(GetLimitsRequest {}).not_needing_existing_room(),
+    ]
+}
+
+fn room_groups(room: &str) -> Vec<Sample> {
+    let delete = request!(DeleteRoomsRequest { name_prefix: room.trim_start_matches("rooms/") });
+    vec![
+        sample(WatchRoomsRequest::default()).not_needing_existing_room(),
+        sample(delete).needing(Scope::RoomsWrite).not_needing_existing_room(),
     ]
 }
 
@@ -248,6 +261,8 @@ async fn documents(client: &Client, room: &str) -> Result<Vec<Sample>> {
         sample(request!(EditTextRequest { name: name, root: "t", edits: [request!(TextEdit { insert: "!" })] })),
         sample(request!(PatchDocumentRequest { name: name, patch: patch })),
         sample(request!(DescribeDocumentRequest { name: name })),
+        sample(request!(ReadBlocksRequest { name: name })),
+        sample(request!(EditBlocksRequest { name: name, edits: [request!(BlockEdit { markdown: "# hi" })] })),
         sample(request!(CreateDocumentVersionRequest { name: name })),
         sample(request!(ListDocumentVersionsRequest { parent: name })),
         sample(request!(DeleteDocumentVersionRequest { name: name, version: version })),
@@ -326,7 +341,13 @@ async fn runs(client: &Client, room: &str) -> Result<Vec<Sample>> {
     ])
 }
 
-async fn projects(fixture: &Fixture) -> Result<Vec<Sample>> {
+async fn projects(fixture: &Fixture, method: &Method) -> Result<Vec<Sample>> {
+    let deleted = &format!("projects/{}", method.name.to_lowercase());
+    if matches!(method.name, "RestoreProject" | "PurgeProject") {
+        let operator = fixture.user(&fixture.operator_token).await?;
+        operator.call(request!(CreateProjectRequest { name: deleted })).await?;
+        operator.call(request!(DeleteProjectRequest { name: deleted })).await?;
+    }
     let key = &create_key(&fixture.user(&fixture.key).await?, ApiKeyFormat::Conclave).await?.name;
     let provider = &format!("{PROJECT}/identityProviders/office");
     let samples = [
@@ -334,6 +355,12 @@ async fn projects(fixture: &Fixture) -> Result<Vec<Sample>> {
         sample(request!(CreateProjectRequest { name: "projects/new" })),
         // The row of CreateProject comes first.
         sample(request!(DeleteProjectRequest { name: "projects/new" })),
+        sample(ListDeletedProjectsRequest {}),
+        sample(request!(RestoreProjectRequest { name: deleted })),
+        sample(request!(PurgeProjectRequest { name: deleted })),
+        sample(request!(AdvanceDeletedProjectRequest { name: deleted })),
+        sample(request!(GetProjectRequest { name: PROJECT })),
+        sample(request!(UpdateProjectRequest { name: PROJECT })),
         sample(ListProjectsRequest {}),
         sample(request!(CreateApiKeyRequest { parent: PROJECT })),
         sample(request!(ListApiKeysRequest { parent: PROJECT })),

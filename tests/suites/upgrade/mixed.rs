@@ -48,6 +48,8 @@ pub async fn serve(site: &mut Site, released: &Release, old: usize) -> Result<()
         refusals.extend(send_frames_old_release_lacks(&new_client, &room, released.level).await?);
         let bundle = new_client.stream(v1::CallBundleRequest::default()).await;
         refusals.push((v1::CallBundleRequest::METHOD.name, bundle.err().map(Into::into)));
+        let watch = new_client.stream(v1::WatchRoomsRequest::default()).await;
+        refusals.push((v1::WatchRoomsRequest::METHOD.name, watch.err().map(Into::into)));
         for method in METHODS.iter().filter(|method| method.feature_level > released.level) {
             ensure!(refusals.iter().any(|(name, _)| *name == method.name), "{} was not tried", method.name);
         }

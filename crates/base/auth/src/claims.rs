@@ -50,7 +50,7 @@ pub struct UnknownRole;
 /// The participant's permissions in the rooms that it can access.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rights {
-    /// Grants every permission except `secrets`, `keys` and `usage`, regardless of the other fields.
+    /// Grants every permission except `secrets`, `keys`, `purge` and `usage`, regardless of the other fields.
     pub admin: bool,
     pub rooms: RoomRights,
     pub queues: QueueRights,
@@ -79,6 +79,8 @@ pub struct Rights {
     pub secrets: PathRights,
     /// Allows creating, listing and revoking room keys. The holder can create a key with any permission in the room.
     pub keys: bool,
+    /// Allows erasing for good what the other rights may delete, and unlocking rooms.
+    pub purge: bool,
     /// Lets the credential sign in at the gateway's MCP endpoint as an account, which can own teams of AI agents.
     /// Grants nothing over gRPC.
     pub mesh: bool,
@@ -171,14 +173,14 @@ impl fmt::Display for Role {
 }
 
 impl Rights {
-    /// Returns rights that allow every operation except those on secrets and room keys.
+    /// Returns rights that allow every operation except those on secrets and room keys, and purging.
     pub fn admin() -> Rights {
         Rights { admin: true, ..Rights::default() }
     }
 
     /// Returns rights that allow every operation in a room.
     pub fn owner() -> Rights {
-        Rights { secrets: PathRights::All, keys: true, ..Rights::admin() }
+        Rights { secrets: PathRights::All, keys: true, purge: true, ..Rights::admin() }
     }
 
     /// True if the rights open meshworks and nothing else. Their holder is no member of a room.
@@ -199,9 +201,9 @@ impl Claims {
         self.rights.admin || self.rights.rooms.write
     }
 
-    /// True if scope `rooms.list` is granted. A token limited to some rooms may never list rooms.
+    /// True if scope `rooms.list` is granted. A token for only one room may never list rooms.
     pub fn may_list_rooms(&self) -> bool {
-        self.covers_all_rooms() && (self.rights.admin || self.rights.rooms.list)
+        !matches!(self.rooms, AccessibleRooms::One(_)) && (self.rights.admin || self.rights.rooms.list)
     }
 
     /// Scope `messaging.broadcast`.

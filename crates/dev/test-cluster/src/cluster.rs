@@ -9,6 +9,7 @@ use conclave_cli::config;
 use conclave_cli::roles::embedded::Embedding;
 use conclave_client::Client;
 use conclave_proto::v1::{CreateProjectRequest, CreateRoomRequest, ListRoomsRequest};
+use conclave_storage::{DiskSpace, EngineView, Family, KeyRange};
 use conclave_types::{Clock, FeatureLevel, Timestamp};
 use tracing_subscriber::EnvFilter;
 
@@ -96,6 +97,11 @@ impl TestCluster {
         Ok(owner)
     }
 
+    /// Restarts the host, so that every shard gets a leader that remembers nothing. Does not wait until it serves.
+    pub async fn fail_over(&mut self) -> Result<()> {
+        self.host.restart().await
+    }
+
     /// Runs `work` while no write becomes durable.
     pub async fn with_paused_disk<T>(&self, work: impl Future<Output = T>) -> T {
         self.host.are_syncs_paused.send_replace(true);
@@ -127,6 +133,22 @@ impl TestCluster {
         let table = self.host.table()?;
         let key = conclave_access::signing_key_for_operator(&table, &CLUSTER_TOKEN.parse()?, &project.parse()?);
         Ok(conclave_auth::mint(&key.map_err(|error| anyhow!(error.message))?, contents, self.now()))
+    }
+
+    /// Returns the number of records that the host has read from its store.
+    pub fn reads(&self) -> u64 {
+        self.host.engine.state_reads()
+    }
+
+    /// True if the host stores a value that contains `text`.
+    pub fn stores(&self, text: &str) -> bool {
+        let mut pairs = self.host.engine.scan(Family::State, KeyRange { from: Vec::new(), to: vec![0xff] }).flatten();
+        pairs.any(|(_, value)| value.windows(text.len()).any(|part| part == text.as_bytes()))
+    }
+
+    /// Lets the host measure a disk of 100 GiB with a reserve of 1 GiB, and this much free space.
+    pub fn set_free_bytes(&self, free_bytes: u64) {
+        self.host.engine.set_disk_space(DiskSpace { total_bytes: 100 << 30, free_bytes, reserve_bytes: 1 << 30 });
     }
 
     pub fn now(&self) -> Timestamp {

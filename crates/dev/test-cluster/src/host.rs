@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::network;
+use crate::network::Dialer;
 
 /// Only a name: nothing listens on this port.
 pub const ADDRESS: &str = "localhost:7001";
@@ -25,35 +25,66 @@ pub struct MemoryHost {
     pub network: Network,
     /// While this is true, no write becomes durable.
     pub are_syncs_paused: watch::Sender<bool>,
-    host: Host,
-    _log_tasks: JoinSet<()>,
+    pub engine: Arc<MemoryEngine>,
+    /// `None` during a restart.
+    running: Option<Running>,
+    dialer: Arc<Dialer>,
+    token: ClusterToken,
+    clock: Arc<dyn Clock>,
     /// Holds the host's identity.
-    _folder: TempDir,
+    folder: TempDir,
+}
+
+struct Running {
+    host: Host,
+    log_tasks: JoinSet<()>,
 }
 
 impl MemoryHost {
     pub async fn start(token: ClusterToken, clock: Arc<dyn Clock>) -> Result<MemoryHost> {
-        let (incoming, network) = network::listen();
-        let folder = TempDir::new()?;
-        let resources = HostResources {
-            folder: DataFolder::open(folder.path(), &token, Origin::founder(vec![ADDRESS.into()], ADDRESS)?)?,
+        let dialer = Arc::new(Dialer::default());
+        let mut host = MemoryHost {
+            network: Network::Other(dialer.clone()),
+            are_syncs_paused: watch::Sender::new(false),
             engine: Arc::new(MemoryEngine::new()),
+            running: None,
+            dialer,
+            token,
             clock,
-            incoming,
+            folder: TempDir::new()?,
+        };
+        host.restart().await?;
+        Ok(host)
+    }
+
+    /// Starts the host from its store, after it has lost its memory and its writes that were not synced.
+    pub async fn restart(&mut self) -> Result<()> {
+        if let Some(Running { host, mut log_tasks }) = self.running.take() {
+            host.stop().await;
+            log_tasks.shutdown().await;
+            self.engine.crash();
+        }
+        let resources = HostResources {
+            folder: DataFolder::open(self.folder.path(), &self.token, Origin::founder(vec![ADDRESS.into()], ADDRESS)?)?,
+            engine: self.engine.clone(),
+            clock: self.clock.clone(),
+            incoming: self.dialer.listen(),
             blocking: Blocking::Inline,
         };
-        let mut log_tasks = JoinSet::new();
-        let (are_syncs_paused, paused) = watch::channel(false);
-        let starting = Host::start(options(token, network.clone()), resources, |mut writer, mut syncer| {
+        let (mut log_tasks, paused) = (JoinSet::new(), self.are_syncs_paused.subscribe());
+        let options = options(self.token.clone(), self.network.clone());
+        let starting = Host::start(options, resources, |mut writer, mut syncer| {
             log_tasks.spawn(async move { while matches!(writer.step().await, Step::Done) {} });
             log_tasks.spawn(pausable(paused, async move { while matches!(syncer.step().await, Step::Done) {} }));
         });
         let host = Box::pin(starting).await?;
-        Ok(MemoryHost { network, are_syncs_paused, host, _log_tasks: log_tasks, _folder: folder })
+        self.running = Some(Running { host, log_tasks });
+        Ok(())
     }
 
     pub fn table(&self) -> Result<Arc<ClusterTable>> {
-        self.host.table().borrow().clone().context("the cluster has no table yet")
+        let running = self.running.as_ref().context("the host is stopped")?;
+        running.host.table().borrow().clone().context("the cluster has no table yet")
     }
 }
 

@@ -3,10 +3,13 @@
 mod api;
 
 mod crowds;
+mod deleted_projects;
+mod deleted_records;
 mod gateways;
 mod jobs;
 mod makers;
 mod marks;
+mod own_rooms;
 mod pools;
 mod receipts;
 mod revocations;
@@ -16,6 +19,7 @@ mod schedules;
 mod signal_links;
 mod streams;
 mod tethers;
+mod trash;
 mod usage;
 mod waits;
 mod watchers;

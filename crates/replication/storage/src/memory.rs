@@ -6,7 +6,7 @@ mod store;
 use std::collections::VecDeque;
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -32,6 +32,7 @@ pub struct MemoryEngine {
     disk_space: Mutex<Option<DiskSpace>>,
     disk: Mutex<Disk>,
     live_scans: AtomicU32,
+    state_reads: AtomicU64,
 }
 
 impl Default for MemoryEngine {
@@ -43,6 +44,7 @@ impl Default for MemoryEngine {
             disk_space: Mutex::default(),
             disk: Mutex::default(),
             live_scans: AtomicU32::new(0),
+            state_reads: AtomicU64::new(0),
         }
     }
 }
@@ -82,6 +84,11 @@ impl MemoryEngine {
         self.live_scans.load(Ordering::Relaxed)
     }
 
+    /// Returns the number of point reads and of steps of scans in [`Family::State`].
+    pub fn state_reads(&self) -> u64 {
+        self.state_reads.load(Ordering::Relaxed)
+    }
+
     /// Batches written since the last `sync`.
     pub fn unsynced_batches(&self) -> usize {
         let store = self.store.lock();
@@ -91,6 +98,10 @@ impl MemoryEngine {
     /// Returns the size of the largest batch that was written.
     pub fn largest_batch_bytes(&self) -> usize {
         self.store.lock().largest_batch_bytes
+    }
+
+    fn count_read(&self, family: Family) {
+        self.state_reads.fetch_add(u64::from(family == Family::State), Ordering::Relaxed);
     }
 
     fn scan_latest_version(&self, family: Family, range: KeyRange, direction: Direction) -> Pairs<'_> {
@@ -107,6 +118,7 @@ impl MemoryEngine {
 
 impl EngineView for MemoryEngine {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        self.count_read(family);
         let store = self.store.lock();
         Ok(store.get(family, key, store.written))
     }
@@ -237,6 +249,7 @@ struct MemoryView {
 
 impl EngineView for MemoryView {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        self.engine.count_read(family);
         let store = self.engine.store.lock();
         store.check(self.moment)?;
         Ok(store.get(family, key, self.moment.sequence))
@@ -328,6 +341,7 @@ impl Iterator for Scan<'_> {
     type Item = Result<(Bytes, Bytes), EngineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
+        self.engine.count_read(self.family);
         if self.chunk.is_empty() && !self.finished {
             let engine = self.engine;
             let store = engine.store.lock();

@@ -73,6 +73,19 @@ pub async fn answer(
     answer
 }
 
+/// Meters and answers a call that the gateway makes for a caller, as one step of that caller's own call.
+pub fn answer_step<'a>(
+    authority: &'a Authority,
+    call: &'a Call<'_>,
+    method: &'a Method,
+    request: Run,
+) -> futures::future::BoxFuture<'a, Result<Bytes, Status>> {
+    Box::pin(async move {
+        let answer = std::pin::pin!(dispatch(authority, call, method, request.clone()));
+        call.core.metering.unary(call.caller, method, &request, answer).await
+    })
+}
+
 /// Refuses a call that asks for data while its caller would hold more than its share of the memory with `more`.
 fn check_memory(caller: &Caller, method: &Method, more: usize) -> Result<(), ApiError> {
     let asks_for_data = matches!(
@@ -125,6 +138,9 @@ async fn dispatch(authority: &Authority, call: &Call<'_>, method: &Method, reque
             error = call.caller.wait_for_revocation() => Err(error.into()),
         },
         Kind::Project => Box::pin(projects::answer(authority, call, method, request)).await,
+        Kind::Service if method.name == "DeleteRooms" => {
+            Ok(framed(&Box::pin(crate::delete_rooms::delete_rooms(authority, call, request)).await?))
+        }
         Kind::Service if method.name == "SignSignalUrl" => {
             Ok(framed(&Box::pin(authority.sign_signal_url(call, request)).await?))
         }

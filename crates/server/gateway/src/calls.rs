@@ -64,7 +64,7 @@ impl Client {
         self.send_framed(framed(&message)).await
     }
 
-    async fn send_framed(&mut self, message: bytes::Bytes) -> Result<(), Status> {
+    pub async fn send_framed(&mut self, message: bytes::Bytes) -> Result<(), Status> {
         self.refuse = None;
         self.parts.send(message).await.map_err(|_| client_gone())
     }
@@ -131,6 +131,9 @@ async fn watch(core: Arc<Core>, caller: Caller, method: &Method, headers: Header
 
 async fn send_states(call: &unary::Call<'_>, method: &Method, body: Body, client: &mut Client) -> Result<(), Status> {
     let request = collect(body, MAX_STREAM_REQUEST_BYTES, &call.caller.footprint).await?;
+    if method.name == "WatchRooms" {
+        return Box::pin(crate::list_rooms::watch::watch_rooms(call, request, client)).await;
+    }
     loop {
         let state = crate::services::answer(call, method, request.clone()).await?;
         client.send_framed(state).await?;

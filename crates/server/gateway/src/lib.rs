@@ -21,6 +21,7 @@ mod client_bundles;
 mod clock_offset;
 mod collect;
 mod core;
+mod delete_rooms;
 mod entrance;
 mod files;
 mod frames;

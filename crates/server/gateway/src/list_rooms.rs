@@ -1,4 +1,4 @@
-//! Implements ListRooms, the only call that queries every shard.
+//! Implements ListRooms. A listing with a prefix or an order is [`ordered`]; any other walks through the shards.
 //!
 //! A page token holds a shard number and a position among that shard's rooms. When a shard's leader has listed the
 //! shard's last room, it returns a token that points to the next shard. The gateway queries one shard first, and then as
@@ -6,12 +6,15 @@
 //! If the project has few rooms for each shard, a [`survey`] finds the shards to skip.
 //! A shard that is [down](crate::outages) fails the call, unless the caller accepts a page that names it instead.
 
+pub mod ordered;
 mod survey;
+pub mod watch;
 
+use conclave_proto::methods::{Call as _, Method};
 use conclave_proto::page::RoomsPage;
 use conclave_proto::status::{ApiError, reason_of};
 use conclave_proto::unreachable;
-use conclave_proto::v1::{ErrorReason, ListRoomsRequest, ListRoomsResponse};
+use conclave_proto::v1::{ErrorReason, ListRoomsRequest, ListRoomsResponse, WatchRoomsRequest};
 use conclave_types::ShardId;
 use conclave_types::limits::{DEFAULT_PAGE_SIZE, MAX_PAGE_BYTES, MAX_PAGE_SIZE};
 use futures::future::join_all;
@@ -32,19 +35,14 @@ const MIN_SURVEYED_SHARDS: u16 = 4;
 /// Returns one page of rooms.
 pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsResponse, Status> {
     let request = ListRoomsRequest::decode(request.single()).map_err(|_| malformed("not a ListRoomsRequest"))?;
-    if !request.parent.is_empty() {
-        return Err(ApiError::field_invalid("parent", "must be empty: rooms belong to the token's project").into());
+    let page_size = check(&request)?;
+    if is_ordered(call, &request)? {
+        return Box::pin(ordered::list(call, &request, page_size)).await;
     }
-    let page_size = match request.page_size {
-        0 => DEFAULT_PAGE_SIZE,
-        size if size <= MAX_PAGE_SIZE => size,
-        _ => return Err(ApiError::field_invalid("page_size", "must be 1 to 1000").into()),
-    };
-    request.check_filters()?;
     let map = call.core.router.map().ok_or_else(ApiError::no_leader)?;
     let shards = map.shards.len() as u16;
     let mut page = ListRoomsResponse { next_page_token: request.page_token.clone(), ..Default::default() };
-    let (page_size, mut bytes, mut asked) = (page_size as usize, 0, 0);
+    let (mut bytes, mut asked) = (0, 0);
     let mut empty = None;
     while asked < SHARDS_PER_PAGE {
         let first = RoomsPage::from_page_token(&page.next_page_token)?.shard.0;
@@ -91,6 +89,33 @@ pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsRespon
         }
     }
     Ok(page)
+}
+
+/// Returns the page size of a valid request.
+fn check(request: &ListRoomsRequest) -> Result<usize, ApiError> {
+    if !request.parent.is_empty() {
+        return Err(ApiError::field_invalid("parent", "must be empty: rooms belong to the token's project"));
+    }
+    let page_size = match request.page_size {
+        0 => DEFAULT_PAGE_SIZE,
+        size if size <= MAX_PAGE_SIZE => size,
+        _ => return Err(ApiError::field_invalid("page_size", "must be 1 to 1000")),
+    };
+    request.check_filters()?;
+    Ok(page_size as usize)
+}
+
+/// True if the hosts' indexes serve the request. Fails if only they can, and some host may not have one yet.
+fn is_ordered(call: &Call<'_>, request: &ListRoomsRequest) -> Result<bool, ApiError> {
+    let method = Method { name: "ListRooms in order or by a token's pattern", ..WatchRoomsRequest::METHOD };
+    let available = call.core.levels.check(&method);
+    let claims = &call.caller.claims;
+    let is_limited = claims.may_list_rooms() && !claims.covers_all_rooms();
+    if request.order != 0 || is_limited || request.page_token.starts_with("n.") {
+        return available.map(|()| true);
+    }
+    // A walk that began at an earlier feature level goes on.
+    Ok(available.is_ok() && !request.name_prefix.is_empty() && request.page_token.is_empty())
 }
 
 /// Returns the page token for the first room of a shard.

@@ -28,7 +28,7 @@ use crate::routing::ShardHost;
 use crate::wire::{self, Onward, Read};
 
 /// Retry timeout for a call without a deadline. Longer than any election takes.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+pub const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a host's response that the gateway buffers. The limit is only a safeguard: hosts keep responses
 /// within 4 MiB, the default limit of gRPC clients.
 pub const MAX_ANSWER_BYTES: usize = 40 << 20;
@@ -240,6 +240,23 @@ impl<'a> Call<'a> {
         self.attempt_over(&self.core.pool, host, request).await
     }
 
+    /// Like [`Self::attempt`], for a read that counts as work of the caller's project. A broken call has no status.
+    pub async fn attempt_in_turn(&self, host: &ShardHost, request: Bytes) -> Result<Answer, Option<Status>> {
+        let refused = |refusal: ApiError| Some(Status::from(refusal));
+        let mut ticket = self.take_ticket(host, Turn::UntilAnswer(None), request.len()).await.map_err(refused)?;
+        if let Some(ticket) = &mut ticket
+            && !ticket.turn_in_time(self.time_left()).await
+        {
+            return Err(refused(ApiError::overloaded(CONGESTED_FOR)));
+        }
+        let answer = self.attempt(host, request).await.map_err(|failed| failed.status);
+        if let Some(ticket) = ticket {
+            let bytes = answer.as_ref().map_or(0, |answer| answer.data.len());
+            ticket.finish(conclave_admission::Answer { bytes, has_written: false });
+        }
+        answer
+    }
+
     async fn attempt_over(&self, pool: &Pool, host: &ShardHost, request: Bytes) -> Result<Answer, Failed> {
         let request = self.onward.request(self.path, self.time_left(), wire::single(request));
         let (response, _guard) = pool.call(&host.address, request).await?;
@@ -278,7 +295,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    fn time_left(&self) -> Option<Duration> {
+    pub fn time_left(&self) -> Option<Duration> {
         self.deadline.map(|deadline| deadline.saturating_sub(self.core.clock.monotonic()))
     }
 }

@@ -190,7 +190,7 @@ fn decode<R: Message + Default>(request: &Run) -> Result<R, Status> {
     }
 }
 
-fn hosts(map: &ShardMap) -> BTreeMap<Arc<str>, ShardHost> {
+pub fn hosts(map: &ShardMap) -> BTreeMap<Arc<str>, ShardHost> {
     map.shards.iter().flatten().map(|host| (host.address.clone(), host.clone())).collect()
 }
 

@@ -92,7 +92,8 @@ impl SharedStates {
     fn of(&self, holding: Holding, parts: &ShardParts) -> Arc<SharedShardState> {
         let mut states = self.0.lock();
         states.get(&holding).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let state = Arc::new(SharedShardState { instruments: parts.instruments.clone(), ..Default::default() });
+            let (instruments, room_watchers) = (parts.instruments.clone(), parts.room_watchers.clone());
+            let state = Arc::new(SharedShardState { instruments, room_watchers, ..Default::default() });
             states.insert(holding, Arc::downgrade(&state));
             state
         })

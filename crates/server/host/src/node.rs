@@ -196,6 +196,7 @@ impl Host {
         )
         .await?;
         let cluster = Arc::new(cluster);
+        let (tasks, serve, keep) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
         let serving = Arc::new(Serving {
             groups: RwLock::default(),
             disk_shares: Arc::new(DiskShares::new(advertise.clone(), engine.clone(), cluster.table())),
@@ -208,13 +209,13 @@ impl Host {
             rebuilds: AtomicU64::new(0),
             admission: Arc::default(),
             pools: Arc::new(crate::pools::Pools::new(cluster.table(), hosts.clone())),
+            room_watchers: Arc::new(crate::rooms::watchers::RoomWatchers::new(serve.clone())),
             backup_pauses: Default::default(),
             token: options.token.clone(),
             known_claims: Default::default(),
             root_key: Default::default(),
             instruments: options.instruments,
         });
-        let (tasks, serve, keep) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
 
         let workers = Arc::new(Workers::new(blocking));
         let parts = Arc::new(ShardParts {
@@ -234,6 +235,7 @@ impl Host {
             instruments: serving.instruments.clone(),
             clock: clock.clone(),
             voters: peer_clocks::of_voters(node, Arc::downgrade(&serving), transport.clocks(), clock.clone()),
+            room_watchers: serving.room_watchers.clone(),
             held: Arc::downgrade(&serving.shards),
             leadership_changed: serving.leadership_changed.clone(),
         });
@@ -400,6 +402,7 @@ impl Host {
         self.tasks.spawn(garbage::run(engine.clone(), blocking, self.keep.clone()));
         self.tasks.spawn(disk_space::run(engine.clone(), blocking, self.keep.clone()));
         self.tasks.spawn(scrub::run(engine, self.serving.clone(), blocking, self.keep.clone()));
+        self.tasks.spawn(crate::maintenance::trash::run(self.serving.clone(), blocking, self.keep.clone()));
         self.tasks.spawn(crate::maintenance::clocks::run(self.serving.clone(), self.keep.clone()));
         self.tasks.spawn(membership::reconcile_group_members(self.serving.clone(), self.keep.clone()));
         self.tasks.spawn(announcing::activate_groups(self.serving.clone(), self.cluster.clone(), self.keep.clone()));

@@ -1,6 +1,11 @@
 //! Reads and lists rooms, computes their etags, and validates room updates.
 
+mod filter;
+pub mod index;
+pub mod ordered;
+mod position;
 mod summary;
+pub mod watchers;
 
 use conclave_auth::Claims;
 use conclave_proto::page::RoomsPage;
@@ -9,10 +14,10 @@ use conclave_proto::v1;
 use conclave_room::Operation;
 use conclave_room::operation::UpdateRoom;
 use conclave_room::{MessageRetention, RoomRecord, RoomState};
-use conclave_types::limits::{LOG_AGE_RANGE_MS, MAX_LOG_BYTES_RANGE, MAX_MESSAGES_RANGE, MAX_PAGE_BYTES};
+use conclave_types::limits::{LOG_AGE_RANGE_MS, MAX_LOG_BYTES_RANGE, MAX_MESSAGES_RANGE};
 use conclave_types::{RoomName, RoomUid, ShardId};
-use prost::Message;
 
+pub use self::filter::Filter;
 use crate::faults::{self, Fault};
 use crate::fields;
 use crate::page::Page;
@@ -21,10 +26,6 @@ use crate::shard::{Shard, broken};
 /// Number of rooms that are read from the store at once while a list page is filled. The number is small, because one
 /// room may have half a megabyte of metadata and annotations.
 const LIST_STEP: usize = 16;
-/// Maximum number of rooms that the filters may reject before a page ends.
-const MAX_SKIPPED_ROOMS: usize = 2_000;
-/// Number of rooms, queues and documents that summaries may read before a page ends.
-const MAX_SUMMARIZED: u64 = 2_000;
 
 pub async fn get_room(
     shard: &Shard,
@@ -50,14 +51,13 @@ pub async fn list_rooms(
     claims: &Claims,
     page: RoomsPage,
     request: &v1::ListRoomsRequest,
+    mut filter: Filter<'_>,
     shard_count: u16,
 ) -> Result<v1::ListRoomsResponse, Fault> {
     shard.read_barrier().await?;
     let project = &claims.project;
     let slots = shard.slots_of(project).await?;
     let mut listed = Page::new(fields::page_size(request.page_size)?);
-    let (mut skipped, mut skipped_bytes) = (0, 0);
-    let mut summarized = 0;
     let RoomsPage { shard: number, mut after } = page;
     let more = 'listing: loop {
         let step = conclave_room::read::list_rooms(
@@ -70,30 +70,13 @@ pub async fn list_rooms(
         )
         .map_err(broken)?;
         for record in &step {
-            let mut room = room(record);
-            let mut is_selected = request.selects(&room);
-            if is_selected && (request.with_summary || request.problems_only) {
-                if summarized >= MAX_SUMMARIZED {
-                    break 'listing true;
-                }
-                let summary = summary::summarize(shard, claims, record).await?;
-                summarized += 1 + summary.queue_count + summary.document_count;
-                is_selected = !(request.problems_only && summary.problems.is_empty());
-                room.summary = Some(summary);
-            }
-            if !is_selected {
-                skipped += 1;
-                skipped_bytes += room.encoded_len();
-            } else if !listed.add(room) {
+            if filter.is_exhausted() || filter.select(shard, record).await?.is_some_and(|room| !listed.add(room)) {
                 break 'listing true;
             }
             after = Some((record.uid.slot, record.name.clone()));
         }
         if step.len() < LIST_STEP {
             break false;
-        }
-        if skipped >= MAX_SKIPPED_ROOMS || skipped_bytes >= MAX_PAGE_BYTES {
-            break true;
         }
         tokio::task::coop::consume_budget().await;
     };
@@ -112,7 +95,7 @@ pub async fn list_rooms(
 pub fn room(record: &RoomRecord) -> v1::Room {
     let state = match record.state {
         RoomState::Active => v1::room::State::Active,
-        RoomState::Deleting => v1::room::State::Deleting,
+        RoomState::Deleting | RoomState::Withdrawn => v1::room::State::Deleting,
     };
     v1::Room {
         name: format!("rooms/{}", record.name),
@@ -126,6 +109,8 @@ pub fn room(record: &RoomRecord) -> v1::Room {
         revision: record.revision.0,
         message_retention: Some(retention(&record.retention)),
         summary: None,
+        locked: record.is_locked,
+        activity_time: None,
     }
 }
 

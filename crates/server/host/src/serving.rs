@@ -41,6 +41,7 @@ pub struct Serving {
     pub memory: Arc<crate::memory::HostMemory>,
     pub disk_shares: Arc<crate::disk_shares::DiskShares>,
     pub pools: Arc<crate::pools::Pools>,
+    pub room_watchers: Arc<crate::rooms::watchers::RoomWatchers>,
     pub token: ClusterToken,
     pub known_claims: known_claims::KnownClaims,
     /// Root key from which other secrets are derived, and the revision of the table from which it was computed.

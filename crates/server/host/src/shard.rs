@@ -15,6 +15,7 @@ pub mod streams;
 pub mod tables;
 pub mod time;
 mod timers;
+mod trash;
 pub mod write_throttle;
 
 use std::collections::BTreeMap;
@@ -82,6 +83,7 @@ pub struct ShardParts {
     pub instruments: Arc<HostInstruments>,
     pub clock: Arc<dyn Clock>,
     pub voters: VoterClocksOf,
+    pub room_watchers: Arc<crate::rooms::watchers::RoomWatchers>,
     /// A weak reference, because the shards refer to these parts.
     pub held: Weak<RwLock<BTreeMap<ShardId, Arc<Shard>>>>,
     /// Notified whenever this host gains or loses the leadership of a group or a shard.

@@ -18,6 +18,11 @@
 //! shard:u16 0x10 0x01 number:u64                             event in the outbox
 //! shard:u16 0x10 0x02 slot:u16 room:u64                      room with such events → its names, and their count
 //! shard:u16 0x0c esc(project) esc(room)                      earlier lives of a room's name
+//! shard:u16 0x0d 0x00 esc(project)                           size of a project's trash
+//! shard:u16 0x0d 0x01 esc(project) time:u64 slot:u16 room:u64 revision:u64
+//!                                                            entry of the trash, by its age → empty
+//! shard:u16 0x0d 0x02 esc(project) esc(room) revision:u64 room:u64
+//!                                                            room in the trash, by its name → empty
 //! shard:u16 0x0a                                             size of the embedded content of all files
 //! ```
 //!
@@ -65,6 +70,9 @@
 //! a7  open wait           job step
 //! a8  signals of a job    job name             (job is esc(queue) item:u64)
 //!
+//! 88  entry of the trash  revision:u64         29  trashed document    document:u32
+//! b1  size of the held prefixes                b2  held prefix         prefix
+//!
 //! kind 0  local header    kind 1  base chunk  index:u32    kind 2  update  revision:u64
 //! kind 3  version archive chunk  upto:u64 index:u32
 //! ```
@@ -88,6 +96,7 @@ mod due;
 mod entries;
 mod files;
 mod floors;
+mod inline;
 mod lives;
 mod local;
 mod messages;
@@ -96,6 +105,7 @@ mod output;
 mod queues;
 mod room_keys;
 mod secrets;
+mod trash;
 
 #[cfg(test)]
 mod tests;
@@ -108,6 +118,8 @@ use crate::TableError;
 use crate::codec::damaged;
 
 pub(crate) use due::{Due, QueueTimer};
+pub(crate) use inline::Key;
+use inline::extensible;
 pub(crate) use queues::QueueNumber;
 
 const CLASS_DIRECTORY: u8 = 0x01;
@@ -122,6 +134,7 @@ const CLASS_FLOOR: u8 = 0x09;
 const CLASS_OUTBOX: u8 = 0x10;
 const CLASS_FILE_BYTES: u8 = 0x0a;
 const CLASS_LIVES: u8 = 0x0c;
+const CLASS_TRASH: u8 = 0x0d;
 
 /// The byte in a room's storage key that gives the type of the record. The values are stored on disk, so the value of a
 /// removed record type stays listed and is never reused. These values are reserved for future features: 02 for a change
@@ -143,6 +156,7 @@ pub(crate) enum Tag {
     DocumentChange = 0x26,
     PathChangeSummary = 0x27,
     DeletedDocumentMarker = 0x28,
+    TrashedDocument = 0x29,
     QueueHeader = 0x30,
     Item = 0x31,
     Ready = 0x32,
@@ -187,6 +201,10 @@ pub(crate) enum Tag {
     JobStep = 0xa6,
     JobWait = 0xa7,
     JobSignals = 0xa8,
+    HeldBytes = 0xb1,
+    HeldPrefix = 0xb2,
+    /// Precedes the parts of files, so that a backup knows their owners before it reaches them.
+    Trash = 0x88,
 }
 
 /// Builds the storage keys of one shard.
@@ -205,14 +223,11 @@ impl Keys {
     }
 
     fn class(&self, class: u8, capacity: usize) -> Vec<u8> {
-        let mut key = Vec::with_capacity(3 + capacity);
-        key.extend_from_slice(&self.shard.key_prefix());
-        key.push(class);
-        key
+        extensible(&self.inline_class(class), capacity)
     }
 
     pub fn shard(&self) -> Vec<u8> {
-        self.class(CLASS_SHARD, 0)
+        self.inline_shard().to_vec()
     }
 
     pub fn directory(&self, slot: Slot, project: &ProjectId, room: &RoomName) -> Vec<u8> {
@@ -252,15 +267,18 @@ impl Keys {
     }
 
     fn room(&self, room: RoomUid, tag: Tag, capacity: usize) -> Vec<u8> {
-        let mut key = self.class(CLASS_ROOM, 11 + capacity);
-        key.extend_from_slice(&room.slot.0.to_be_bytes());
-        key.extend_from_slice(&room.number.0.to_be_bytes());
-        key.push(tag as u8);
-        key
+        extensible(&self.inline_room(room, tag), capacity)
     }
 
     pub fn room_header_key(&self, room: RoomUid) -> Vec<u8> {
         self.room(room, Tag::Header, 0)
+    }
+
+    pub fn parse_room_header_key(&self, key: &[u8]) -> Option<RoomUid> {
+        let mut rest = self.strip(key, CLASS_ROOM)?;
+        let slot = Slot(u16::from_be_bytes(take(&mut rest)?));
+        let number = conclave_types::RoomNumber(u64::from_be_bytes(take(&mut rest)?));
+        (rest == [Tag::Header as u8]).then_some(RoomUid { slot, number })
     }
 
     pub fn room_labels_key(&self, room: RoomUid) -> Vec<u8> {
@@ -276,16 +294,13 @@ impl Keys {
     }
 
     pub fn session(&self, room: RoomUid, session: SessionId) -> Vec<u8> {
-        let mut key = self.room(room, Tag::Session, 16);
-        key.extend_from_slice(&session.0);
-        key
+        self.inline_session(room, Tag::Session, session).to_vec()
     }
 
     /// Returns the key of the record that holds the outcomes of a session's commands in one log entry, kept to answer
     /// retries. `first` is the lowest sequence number of those commands.
     pub fn stored_outcomes_key(&self, room: RoomUid, session: SessionId, first: u64) -> Vec<u8> {
-        let mut key = self.room(room, Tag::StoredOutcomes, 24);
-        key.extend_from_slice(&session.0);
+        let mut key = extensible(&self.inline_session(room, Tag::StoredOutcomes, session), 8);
         key.extend_from_slice(&first.to_be_bytes());
         key
     }
@@ -311,10 +326,12 @@ impl Keys {
     /// Returns the bytes that identify a request within its shard.
     pub fn request_id(project: &ProjectId, participant: &ParticipantName, request_id: &[u8]) -> Vec<u8> {
         let mut id = Vec::with_capacity(project.as_bytes().len() + participant.as_bytes().len() + request_id.len() + 6);
-        escape(project.as_bytes(), &mut id);
-        escape(participant.as_bytes(), &mut id);
-        escape(request_id, &mut id);
+        Keys::append_request_id(project, participant, request_id, &mut id);
         id
+    }
+
+    pub fn append_request_id(project: &ProjectId, participant: &ParticipantName, request_id: &[u8], ids: &mut Vec<u8>) {
+        [project.as_bytes(), participant.as_bytes(), request_id].into_iter().for_each(|part| escape(part, ids));
     }
 
     /// Splits the results of [`Self::request_id`] that were joined into `ids`.

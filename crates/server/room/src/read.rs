@@ -3,6 +3,7 @@
 //! All reads for one response use the same `TableReads`, which is a consistent view of the state.
 
 mod commits;
+mod directory;
 mod documents;
 mod entries;
 mod files;
@@ -13,6 +14,7 @@ mod message_pages;
 mod messages;
 mod outbox;
 mod past_entries;
+mod prefixes;
 mod queues;
 mod requests;
 mod room_keys;
@@ -21,6 +23,7 @@ mod secrets;
 mod sessions;
 mod sizes;
 mod streams;
+mod trash;
 mod versions;
 
 use conclave_types::{RoomUid, ShardId, Timestamp};
@@ -33,6 +36,7 @@ use crate::state::{ShardHeader, load};
 use crate::{TableError, TableReads};
 
 pub use commits::*;
+pub use directory::*;
 pub use documents::*;
 pub use entries::*;
 pub use files::*;
@@ -43,6 +47,7 @@ pub use message_pages::*;
 pub use messages::*;
 pub use outbox::*;
 pub use past_entries::*;
+pub use prefixes::*;
 pub use queues::*;
 pub use requests::*;
 pub use room_keys::*;
@@ -51,6 +56,7 @@ pub use secrets::*;
 pub use sessions::*;
 pub use sizes::*;
 pub use streams::*;
+pub use trash::*;
 pub use versions::*;
 
 /// Returns the shard's clock: the highest timestamp of any applied log entry, or 0 before the first entry.

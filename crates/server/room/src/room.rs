@@ -2,6 +2,8 @@
 //!
 //! ```text
 //! create → Active → delete → Deleting → (purge, in steps) → gone
+//!             ⇅ delete, restore  ↑ erase
+//!          Withdrawn ────────────╯
 //! ```
 //!
 //! The fields that every command touches (state, revision, counters) are in a small header record. User-defined labels
@@ -13,10 +15,13 @@ pub(crate) mod delete;
 pub(crate) mod floor;
 pub(crate) mod forget_lives;
 pub(crate) mod lives;
+pub(crate) mod lock;
+pub(crate) mod move_project;
 pub(crate) mod purge;
 pub(crate) mod resume_life;
 pub(crate) mod skipped;
 pub(crate) mod update;
+pub(crate) mod withdraw;
 
 use std::collections::BTreeMap;
 
@@ -30,16 +35,22 @@ pub enum RoomState {
     Active,
     /// The room's name is already free, and its data is being deleted incrementally.
     Deleting,
+    /// The room's name is free, and its data is in the trash. Since feature level 5.
+    Withdrawn,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RoomHeader {
     pub state: RoomState,
+    /// True if the room cannot be deleted. Since feature level 5.
+    pub is_locked: bool,
     pub revision: Revision,
     /// Revision at which the room's own metadata, annotations or retention limits were last set.
     pub etag: u64,
     pub create_time: Timestamp,
     pub update_time: Timestamp,
+    /// Time of the last revision that a participant caused. `None` until there is one at feature level 5.
+    pub activity_time: Option<Timestamp>,
     /// Number of queues ever created, which is also the newest queue's number.
     pub queues: u32,
     /// Number of existing queues that count towards the room's queue limit. An automatically created dead-letter queue
@@ -61,6 +72,12 @@ pub(crate) struct RoomHeader {
 
 const STATE_ACTIVE: u8 = 1;
 const STATE_DELETING: u8 = 2;
+const STATE_WITHDRAWN: u8 = 3;
+/// Set in the state's byte of a locked room.
+const IS_LOCKED: u8 = 0x40;
+/// Set in the state's byte if the header has an activity time. The later two of its three times are then stored as
+/// differences, which together take about the space of one time.
+const HAS_ACTIVITY: u8 = 0x80;
 
 impl Record for RoomHeader {
     const NAME: &'static str = "room header";
@@ -68,14 +85,23 @@ impl Record for RoomHeader {
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {
-        writer.u8(match self.state {
+        let state = match self.state {
             RoomState::Active => STATE_ACTIVE,
             RoomState::Deleting => STATE_DELETING,
-        });
+            RoomState::Withdrawn => STATE_WITHDRAWN,
+        };
+        let state = if self.is_locked { state | IS_LOCKED } else { state };
+        writer.u8(if self.activity_time.is_some() { state | HAS_ACTIVITY } else { state });
         writer.revision(self.revision);
         writer.varint(self.etag);
         writer.time(self.create_time);
-        writer.time(self.update_time);
+        match self.activity_time {
+            Some(activity_time) => {
+                writer.varint(self.update_time.0.wrapping_sub(self.create_time.0));
+                writer.varint(activity_time.0.wrapping_sub(self.update_time.0));
+            }
+            None => writer.time(self.update_time),
+        }
         for count in [self.queues, self.documents, self.live_documents] {
             writer.varint(count.into());
         }
@@ -94,17 +120,28 @@ impl Record for RoomHeader {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        let state = match reader.u8()? {
+        let first = reader.u8()?;
+        let state = match first & !(HAS_ACTIVITY | IS_LOCKED) {
             STATE_ACTIVE => RoomState::Active,
             STATE_DELETING => RoomState::Deleting,
+            STATE_WITHDRAWN => RoomState::Withdrawn,
             _ => return Err(reader.damaged("unknown state")),
+        };
+        let (revision, etag, create_time) = (reader.revision()?, reader.varint()?, reader.time()?);
+        let (update_time, activity_time) = if first & HAS_ACTIVITY == 0 {
+            (reader.time()?, None)
+        } else {
+            let update_ms = create_time.0.wrapping_add(reader.varint()?);
+            (Timestamp(update_ms), Some(Timestamp(update_ms.wrapping_add(reader.varint()?))))
         };
         let mut header = RoomHeader {
             state,
-            revision: reader.revision()?,
-            etag: reader.varint()?,
-            create_time: reader.time()?,
-            update_time: reader.time()?,
+            is_locked: first & IS_LOCKED != 0,
+            revision,
+            etag,
+            create_time,
+            update_time,
+            activity_time,
             queues: reader.u32()?,
             live_queues: 0,
             deleted_queues: 0,
@@ -192,10 +229,12 @@ mod tests {
     fn encoding_of_room_records_is_stable() {
         let header = RoomHeader {
             state: RoomState::Active,
+            is_locked: false,
             revision: Revision(130),
             etag: 3,
             create_time: Timestamp(4),
             update_time: Timestamp(5),
+            activity_time: None,
             queues: 6,
             live_queues: 6,
             deleted_queues: 0,
@@ -209,6 +248,13 @@ mod tests {
         let fewer = RoomHeader { live_queues: 5, last_item: 9, deleted_queues: 1, ..header };
         assert_eq!(&fewer.encode()[..], [2, 1, 0x82, 1, 3, 4, 5, 6, 7, 1, 5, 9, 1]);
         assert_eq!(RoomHeader::decode(fewer.encode()), Ok(fewer));
+        let active = RoomHeader { activity_time: Some(Timestamp(8)), ..header };
+        assert_eq!(&active.encode()[..], [2, 0x81, 0x82, 1, 3, 4, 1, 3, 6, 7, 1]);
+        assert_eq!(RoomHeader::decode(active.encode()), Ok(active));
+        let updated_later = RoomHeader { update_time: Timestamp(9), ..active };
+        assert_eq!(RoomHeader::decode(updated_later.encode()), Ok(updated_later));
+        let withdrawn = RoomHeader { state: RoomState::Withdrawn, is_locked: true, ..header };
+        assert_eq!((withdrawn.encode()[1], RoomHeader::decode(withdrawn.encode())), (0x43, Ok(withdrawn)));
         let deleting = RoomHeader { state: RoomState::Deleting, ..header };
         assert_eq!(RoomHeader::decode(deleting.encode()), Ok(deleting));
 

@@ -16,12 +16,12 @@ use std::collections::BTreeMap;
 use conclave_types::{FeatureLevel, JobId, ParticipantName, Revision, RoomUid, SessionId, ShardId, Timestamp};
 
 use crate::codec::Record;
-use crate::keys::{Due, Keys, QueueNumber};
-use crate::overlay::Overlay;
+use crate::keys::{Due, Keys, QueueNumber, Tag};
+use crate::overlay::{NewValue, Overlay};
 use crate::queue::{QueueHeader, QueueStatus};
 use crate::request::RequestFilter;
 use crate::session::SessionOutcomesInLogEntry;
-use crate::{Change, ChangeKind, CommitSpan, Effect, Endings, Stamp, TableError, TableReads, Tables, Writes};
+use crate::{Change, ChangeKind, CommitSpan, Effect, Endings, Role, Stamp, TableError, TableReads, Tables};
 
 use effects::Effects;
 
@@ -59,6 +59,8 @@ pub(crate) struct State<'a> {
     pub is_awaited: bool,
     /// Feature level at which the current entry is applied.
     pub level: FeatureLevel,
+    /// True during a command that fires timers, for which a withdrawn room counts as active.
+    pub is_firing_timers: bool,
 }
 
 impl<'a> State<'a> {
@@ -72,7 +74,7 @@ impl<'a> State<'a> {
         };
         Ok(State {
             keys,
-            overlay: Overlay::new(reads, warm.journal),
+            overlay: Overlay::new(reads, warm.buffers),
             shard,
             shard_saved: shard,
             endings: Endings::default(),
@@ -80,12 +82,13 @@ impl<'a> State<'a> {
             records: warm.records,
             open_outcomes: BTreeMap::new(),
             effects: warm.effects,
-            unscheduled_requests: Vec::new(),
+            unscheduled_requests: warm.unscheduled_requests,
             requests: warm.requests,
             follow_ups: Vec::new(),
             actor: Actor::default(),
             is_awaited: true,
             level: FeatureLevel::FIRST,
+            is_firing_timers: false,
         })
     }
 
@@ -99,7 +102,7 @@ impl<'a> State<'a> {
     /// overlay). Returns the entry's effects, which tell the host what to do next, such as publishing a change.
     pub fn end_entry(&mut self) -> Result<Vec<Effect>, TableError> {
         self.flush();
-        self.overlay.put(self.keys.shard(), self.shard.encode());
+        self.overlay.set_record(self.keys.inline_shard(), Some(&self.shard));
         let mut changes = Vec::new();
         for ((room, queue), actor) in self.effects.take_changed_queues() {
             // The queue's header is missing if this log entry deleted the room and removed its data.
@@ -118,14 +121,19 @@ impl<'a> State<'a> {
         Ok(self.effects.take(changes))
     }
 
-    /// Returns the writes of this batch of log entries, and the cache of decoded records for the next batch. Call this
+    /// Passes the writes of this batch of log entries to `store`, and returns the cache for the next batch. Call this
     /// only after `end_entry` for the batch's last entry.
-    pub fn finish(mut self) -> (Writes, Warm) {
+    pub fn finish(mut self, store: impl FnMut(&[u8], NewValue<'_>)) -> Warm {
         self.requests.forget_deleted(self.shard.due_from);
         self.effects.shrink();
-        let (writes, journal) = self.overlay.finish();
-        let (shard, records) = (Some(self.shard), self.records.trimmed());
-        (writes, Warm { shard, records, requests: self.requests, journal, effects: self.effects })
+        let State { shard, records, requests, overlay, effects, unscheduled_requests, .. } = self;
+        let (shard, records, buffers) = (Some(shard), records.trimmed(), overlay.finish(store));
+        Warm { shard, records, requests, buffers, effects, unscheduled_requests }
+    }
+
+    /// Selects the effects that the following log entries produce.
+    pub fn set_role(&mut self, role: Role) {
+        self.effects.role = role;
     }
 
     /// Opens a savepoint. [`Self::rollback`] undoes all changes since the latest savepoint.
@@ -180,25 +188,31 @@ impl<'a> State<'a> {
                 records.sessions.set((room, session), Some(record));
             }
         }
-        records.rooms.clean(|room, header| write(overlay, keys.room_header_key(*room), header));
+        records.rooms.clean(|room, header| overlay.set_record(keys.inline_room(*room, Tag::Header), header));
         records
             .queue_numbers
-            .clean(|(room, name), number| write(overlay, keys.queue_directory_key(*room, name), number));
-        records.queues.clean(|(room, queue), header| write(overlay, keys.queue_header(*room, *queue), header));
+            .clean(|(room, name), number| overlay.set_record(keys.queue_directory_key(*room, name), number));
+        records.queues.clean(|(room, queue), header| {
+            overlay.set_record(keys.inline_queue(*room, Tag::QueueHeader, *queue), header)
+        });
         records
             .document_numbers
-            .clean(|(room, path), number| write(overlay, keys.document_path_index_key(*room, path), number));
+            .clean(|(room, path), number| overlay.set_record(keys.document_path_index_key(*room, path), number));
         records
             .documents
-            .clean(|(room, number), header| write(overlay, keys.document_header_key(*room, *number), header));
+            .clean(|(room, number), header| overlay.set_record(keys.document_header_key(*room, *number), header));
         records.clocks.clean(|(room, number, client), clock| {
-            write(overlay, keys.document_clock(*room, *number, *client), clock);
+            overlay.set_record(keys.document_clock(*room, *number, *client), clock);
         });
-        records.document_changes.clean(|room, changes| write(overlay, keys.document_changes(*room), changes));
-        records.message_logs.clean(|room, log| write(overlay, keys.message_log(*room), log));
-        records.state_headers.clean(|room, header| write(overlay, keys.state_header(*room), header));
-        records.acked.clean(|(room, queue, block), acked| write(overlay, keys.acked(*room, *queue, *block), acked));
-        records.sessions.clean(|(room, session), record| write(overlay, keys.session(*room, *session), record));
+        records.document_changes.clean(|room, changes| overlay.set_record(keys.document_changes(*room), changes));
+        records.message_logs.clean(|room, log| overlay.set_record(keys.message_log(*room), log));
+        records.state_headers.clean(|room, header| overlay.set_record(keys.state_header(*room), header));
+        records.acked.clean(|(room, queue, block), acked| {
+            overlay.set_record(keys.inline_item(*room, Tag::Acked, *queue, *block), acked)
+        });
+        records
+            .sessions
+            .clean(|(room, id), record| overlay.set_record(keys.inline_session(*room, Tag::Session, *id), record));
     }
 
     pub fn clock(&self) -> Timestamp {
@@ -290,13 +304,6 @@ impl<'a> State<'a> {
     }
 }
 
-fn write<T: Record>(overlay: &mut Overlay<'_>, key: Vec<u8>, record: Option<&T>) {
-    match record {
-        Some(record) => overlay.put(key, record.encode()),
-        None => overlay.delete(key),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use conclave_types::{DocumentNumber, DocumentPath, YjsClient};
@@ -327,10 +334,12 @@ mod tests {
         assert_eq!(state.room(room), Ok(None));
         let header = RoomHeader {
             state: RoomState::Active,
+            is_locked: false,
             revision: Revision(1),
             etag: 1,
             create_time: Timestamp(5),
             update_time: Timestamp(5),
+            activity_time: None,
             queues: 0,
             live_queues: 0,
             deleted_queues: 0,
@@ -364,7 +373,9 @@ mod tests {
         state.keep();
         assert_eq!(state.end_entry().unwrap(), []);
         let shard = ShardHeader { clock: Timestamp(5), ..ShardHeader::NEW };
-        assert_eq!(state.finish().0, [(Keys::new(ShardId(0)).shard(), Some(shard.encode()))]);
+        let mut writes = Vec::new();
+        state.finish(|key, value| writes.push((key.to_vec(), value.into_bytes())));
+        assert_eq!(writes, [(Keys::new(ShardId(0)).shard(), Some(shard.encode()))]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod audit;
 mod harness;
 
+mod activity;
 mod archives;
 mod changes;
 mod commits;
@@ -25,6 +26,7 @@ mod rooms;
 mod secrets;
 mod sessions;
 mod timer_turns;
+mod trash;
 mod unique_numbers;
 mod unique_offsets;
 mod versions;

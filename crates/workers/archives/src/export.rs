@@ -7,7 +7,8 @@ use conclave_edge::{Edge, refusal};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::archive_record::Kind;
 use conclave_proto::v1::{self, ArchiveChunk, ArchiveRecord, ErrorReason, ReadRoomRecordsRequest};
-use conclave_records::Result;
+use conclave_records::{Result, fields};
+use conclave_types::TrashId;
 use conclave_types::file::MAX_READ_BYTES;
 use prost::Message;
 use serde::{Deserialize, Serialize};
@@ -46,6 +47,8 @@ pub struct Export {
     owner: Client,
     /// The resource name of a room that the caller may export.
     room: String,
+    /// Empty, or the id under which the trash holds that room.
+    pub trash_id: String,
     pub includes_secrets: bool,
     pub accepts_losses: bool,
 }
@@ -57,6 +60,7 @@ impl Export {
             system: system_client(edge, project)?,
             owner,
             room: room.to_owned(),
+            trash_id: String::new(),
             includes_secrets: false,
             accepts_losses: false,
         })
@@ -64,8 +68,7 @@ impl Export {
 
     /// Returns the next chunk that has data, or the last one.
     pub async fn next(&self, at: &mut Position) -> Result<Frame> {
-        let request = v1::GetRoomRequest { name: self.room.clone(), ..Default::default() };
-        let room_uid = self.owner.call_with_retries(request).await?.room.unwrap_or_default().uid;
+        let room_uid = self.room_uid().await?;
         if at.room_uid.is_empty() {
             *at = self.take_snapshots(room_uid).await?;
         } else if at.room_uid != room_uid {
@@ -76,6 +79,7 @@ impl Export {
             match at.stage {
                 Stage::Room => chunk.records = self.room_records(at).await?,
                 Stage::Tables => chunk.table_records = self.table_records(at).await?,
+                _ if !self.trash_id.is_empty() => at.stage = Stage::End,
                 Stage::Schedules => chunk.schedules = self.schedules(at).await?,
                 Stage::Services | Stage::End => chunk.services = self.services(at).await?,
             }
@@ -83,8 +87,31 @@ impl Export {
         Ok(Frame { chunk, is_last: at.stage == Stage::End })
     }
 
+    /// Fails if the room does not exist, or is not in the trash.
+    pub async fn room_uid(&self) -> Result<String> {
+        if self.trash_id.is_empty() {
+            let request = v1::GetRoomRequest { name: self.room.clone(), ..Default::default() };
+            return Ok(self.owner.call_with_retries(request).await?.room.unwrap_or_default().uid);
+        }
+        let id = self.trash_id.parse::<TrashId>().map_err(|error| fields::invalid("source_trash_id", error.rule))?;
+        let revision = id.revision().0;
+        let request = v1::ReadTrashRecordsRequest { parent: self.room.clone(), first_revision: revision, last_revision: revision, page_size: 0 };
+        let is_room = |entry: &v1::TrashEntry| entry.kind() == v1::TrashKind::Room && entry.id == self.trash_id;
+        let mut records = self.system.call_with_retries(request).await?.records.into_iter();
+        let missing = || refusal(ApiError::new(ErrorReason::TrashEntryNotFound, "the trash has no such room"));
+        Ok(records.find(|record| record.entry.as_ref().is_some_and(is_room)).ok_or_else(missing)?.holder_uid)
+    }
+
+    /// Returns the id with which `room` is read. The room of the tables never goes to the trash.
+    fn trash_id_of(&self, room: &str) -> String {
+        if room == self.room { self.trash_id.clone() } else { String::new() }
+    }
+
     async fn take_snapshots(&self, room_uid: String) -> Result<Position> {
-        let snapshot = |parent| self.system.call_with_retries(ReadRoomRecordsRequest { parent, ..Default::default() });
+        let snapshot = |parent: String| {
+            let request = ReadRoomRecordsRequest { trash_id: self.trash_id_of(&parent), parent, ..Default::default() };
+            self.system.call_with_retries(request)
+        };
         let (room, tables) = tokio::join!(snapshot(self.room.clone()), snapshot(tables_room(&room_uid)));
         let tables_snapshot = unless(ErrorReason::RoomNotFound, tables)?.map(|tables| tables.snapshot);
         Ok(Position { room_uid, room_snapshot: room?.snapshot, tables_snapshot, ..Default::default() })
@@ -92,7 +119,7 @@ impl Export {
 
     async fn room_records(&self, at: &mut Position) -> Result<Vec<ArchiveRecord>> {
         if let Some(snapshot) = at.tables_snapshot.clone() {
-            let keep = ReadRoomRecordsRequest { parent: tables_room(&at.room_uid), snapshot, page: 0, keep_only: true };
+            let keep = ReadRoomRecordsRequest { parent: tables_room(&at.room_uid), snapshot, keep_only: true, ..Default::default() };
             self.system.call_with_retries(keep).await?;
         }
         let mut records = self.page(&self.room, at.room_snapshot.clone(), at, Stage::Tables).await?;
@@ -112,7 +139,7 @@ impl Export {
 
     /// Reads a page of a snapshot, with the content that lies in an object store.
     async fn page(&self, room: &str, snapshot: String, at: &mut Position, next: Stage) -> Result<Vec<ArchiveRecord>> {
-        let request = ReadRoomRecordsRequest { parent: room.to_owned(), snapshot, page: at.page, keep_only: false };
+        let request = ReadRoomRecordsRequest { parent: room.to_owned(), snapshot, page: at.page, keep_only: false, trash_id: self.trash_id_of(room) };
         let page = self.system.call_with_retries(request).await?;
         let mut records = Vec::new();
         for mut record in page.records {
@@ -138,6 +165,7 @@ impl Export {
             offset: piece.offset,
             length: MAX_READ_BYTES,
             etag: take(&mut piece.etag),
+            trash_id: self.trash_id_of(room),
             ..Default::default()
         };
         let read = unless(ErrorReason::FileVersionGone, self.system.call_with_retries(request).await);
@@ -235,10 +263,12 @@ mod tests {
         ("IncomingWebhookService", "a URL leads to one room"),
         ("MailboxService", "an address leads to one room"),
         ("ModelService", "usage belongs to the project"),
+        ("RoomGroupService", "it stores nothing"),
         ("RouteService", "a domain leads to one room"),
         ("RunService", "runs record the use of the original room"),
         ("SignalUrlService", "signed URLs are not stored"),
         ("SpoolService", "spools are temporary"),
+        ("TrashService", "a copy begins with an empty trash"),
         ("UsageService", "usage and audit records belong to the project"),
         ("WebhookService", "a copy must not post to the original's receivers"),
     ];

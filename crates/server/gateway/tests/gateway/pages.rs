@@ -48,7 +48,7 @@ async fn list_rooms_asks_shards_concurrently_and_passes_the_filter_on() {
     let mut host = ScriptedHost::start().await;
     let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;
     let mut rooms = RoomServiceClient::new(front.channel().await);
-    let request = ListRoomsRequest { name_prefix: "team-".to_owned(), ..Default::default() };
+    let request = ListRoomsRequest { name_contains: "team-".to_owned(), ..Default::default() };
     let listing = tokio::spawn(async move { rooms.list_rooms(request_with_valid_token(request)).await });
     for at_once in [1, 3] {
         let mut calls = Vec::new();
@@ -57,7 +57,7 @@ async fn list_rooms_asks_shards_concurrently_and_passes_the_filter_on() {
         }
         for mut call in calls.into_iter().rev() {
             let request = call.read::<ListRoomsRequest>().await;
-            assert_eq!(request.name_prefix, "team-");
+            assert_eq!(request.name_contains, "team-");
             let shard: u16 = request.page_token.parse().unwrap_or(0);
             let rooms = ["team"].map(|name| Room { name: format!("rooms/{name}-{shard}"), ..Default::default() });
             let next_page_token = if shard < 3 { (shard + 1).to_string() } else { String::new() };

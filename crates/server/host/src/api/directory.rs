@@ -1,13 +1,27 @@
-//! Implements `DirectoryService`, through which a gateway finds the shards that have no room of a project.
+//! Implements `DirectoryService`, through which a gateway lists and watches the rooms of all shards of this host.
 
+use conclave_admission::Answer;
 use conclave_proto::internal::v1::directory_service_server::DirectoryService;
-use conclave_proto::internal::v1::{SurveyShardsRequest, SurveyShardsResponse, SurveyedReplica};
+use conclave_proto::internal::v1::{
+    ListLedRoomsRequest, ListLedRoomsResponse, SurveyShardsRequest, SurveyShardsResponse, SurveyedReplica,
+    WatchLedRoomsRequest, WatchLedRoomsResponse,
+};
+use conclave_proto::methods::Call;
+use conclave_proto::v1::{ErrorReason, ListRoomsRequest, WatchRoomsRequest};
 use conclave_room::read::list_rooms;
 use conclave_types::ProjectId;
+use prost::Message;
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::calls::PublicApi;
+use super::counted::{counted, counted_stream};
+use super::turns;
+use crate::memory::{CALL_BYTES, CONNECTION_BYTES};
+use crate::rooms::ordered;
+use crate::rooms::watchers::Watcher;
 use crate::shard::Shard;
+use crate::{scope, workers};
 
 #[tonic::async_trait]
 impl DirectoryService for PublicApi {
@@ -26,6 +40,43 @@ impl DirectoryService for PublicApi {
             }
         }
         Ok(Response::new(SurveyShardsResponse { replicas }))
+    }
+
+    async fn list_led_rooms(
+        &self,
+        request: Request<ListLedRoomsRequest>,
+    ) -> Result<Response<ListLedRoomsResponse>, Status> {
+        let (serving, bytes) = (&self.serving, request.get_ref().encoded_len());
+        let claims = serving.claims(request.metadata())?;
+        let _held = serving.memory.requests.of(&claims).take_briefly(CALL_BYTES + bytes)?;
+        let ticket = turns::admit(serving, &claims, &ListRoomsRequest::METHOD, "", bytes).await;
+        let ListLedRoomsRequest { listing, shards } = request.into_inner();
+        let listing = listing.unwrap_or_default();
+        let part = ordered::list(serving, &claims, &listing, &shards);
+        let part = workers::on_behalf_of(claims.project.clone(), part).await;
+        if let Some(ticket) = ticket {
+            ticket.finish(Answer { bytes: part.as_ref().map_or(0, Message::encoded_len), has_written: false });
+        }
+        Ok(counted(part?, serving.memory.output.of(&claims)))
+    }
+
+    type WatchLedRoomsStream = BoxStream<WatchLedRoomsResponse>;
+
+    async fn watch_led_rooms(
+        &self,
+        request: Request<WatchLedRoomsRequest>,
+    ) -> Result<Response<Self::WatchLedRoomsStream>, Status> {
+        let claims = self.serving.claims(request.metadata())?;
+        scope::check(&claims, WatchRoomsRequest::METHOD.scope, scope::Resource::Room)?;
+        let memory = &self.serving.memory;
+        let held = memory.connections.of(&claims).take_or_refuse(CONNECTION_BYTES, ErrorReason::RecordLimit)?;
+        let output = memory.output.of(&claims);
+        let watcher = Watcher::new(self.serving.clone(), claims, &request.get_ref().name_prefix);
+        let reports = futures::stream::try_unfold((watcher, held), async |(mut watcher, held)| {
+            watcher.changed().await?;
+            Ok(Some((WatchLedRoomsResponse {}, (watcher, held))))
+        });
+        Ok(counted_stream(reports, output))
     }
 }
 

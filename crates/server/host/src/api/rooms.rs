@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use conclave_auth::Claims;
+use conclave_auth::{AccessibleRooms, Claims};
 use conclave_proto::methods::Call;
 use conclave_proto::page::RoomsPage;
 use conclave_proto::v1;
-use conclave_room::Outcome;
+use conclave_room::{Outcome, TrashTerms};
 use conclave_room::operation::{CreateRoom, DeleteRoom};
-use conclave_room::read::stored_room_deletion;
-use conclave_types::RoomUid;
+use conclave_room::read::{size_in_trash, stored_room_deletion};
+use conclave_types::{RoomUid, TrashId};
 
 use super::calls::{Unary, propose};
 use super::context::Context;
 use super::handler::{self, Admission, Handler, Opening, StreamHandler, read, write};
-use super::room_lives;
+use super::{room_lives, trash};
 use super::target::Room;
 use crate::events::feed::{Subject, Topics};
 use crate::faults::Fault;
@@ -46,17 +46,10 @@ impl Unary for v1::CreateRoomRequest {
 
 impl Unary for v1::ListRoomsRequest {
     async fn serve(self, serving: &Serving, claims: Arc<Claims>) -> Result<v1::ListRoomsResponse, Fault> {
-        scope::check(&claims, Self::METHOD.scope, scope::Resource::Room)?;
-        if !self.parent.is_empty() {
-            return Err(Fault::field_invalid("parent", "must be empty: rooms belong to the token's project"));
-        }
-        self.check_filters()?;
-        if self.problems_only {
-            scope::check_may_list_queues(&claims)?;
-        }
+        let filter = rooms::Filter::new(&claims, &self)?;
         let page = RoomsPage::from_page_token(&self.page_token)?;
         let shard = serving.shard(page.shard)?;
-        let response = rooms::list_rooms(&shard, &claims, page, &self, serving.shard_count()?).await?;
+        let response = rooms::list_rooms(&shard, &claims, page, &self, filter, serving.shard_count()?).await?;
         Ok(convert_response::<Self>(shard.leading()?.time.offset(), response))
     }
 }
@@ -88,8 +81,15 @@ impl Unary for v1::DeleteRoomRequest {
         let revision = match Context::locate(serving, claims.clone(), name.clone()).await {
             Ok(ctx) => {
                 let expected_etag = rooms::etag(ctx.room, &self.etag)?;
-                let operation =
-                    DeleteRoom { room: ctx.room, expected_etag, tokens_end: room_lives::tokens_end(serving, &ctx) };
+                let tokens_end = room_lives::tokens_end(serving, &ctx);
+                let operation = DeleteRoom {
+                    room: ctx.room,
+                    expected_etag,
+                    trash: measured_terms(&ctx, self.purge).await?,
+                    tokens_end,
+                    // Only a user's room at feature level 5 has tokens to end, or a lock.
+                    ignores_lock: claims.rooms == AccessibleRooms::System && tokens_end.is_some(),
+                };
                 match propose(&ctx.shard, &ctx.leading, &claims, &self.request_id, operation.into()).await? {
                     Outcome::RoomDeleted { revision } => revision,
                     other => return Err(handler::fault_for_outcome(&Self::METHOD, other)),
@@ -103,8 +103,18 @@ impl Unary for v1::DeleteRoomRequest {
             }
             Err(fault) => return Err(fault),
         };
-        Ok(v1::DeleteRoomResponse { revision: revision.0 })
+        // The deletion has taken effect, so a failed read must not fail it.
+        let kept = trash::find_room(serving, &claims, &name, revision).ok().flatten();
+        let trash_id = kept.map(|_| TrashId::Room(revision).to_string()).unwrap_or_default();
+        Ok(v1::DeleteRoomResponse { revision: revision.0, trash_id })
     }
+}
+
+async fn measured_terms(ctx: &Context, purge: bool) -> Result<Option<Box<TrashTerms>>, Fault> {
+    let Some(mut terms) = trash::terms(ctx, purge)? else { return Ok(None) };
+    let (tables, shard, room) = (ctx.shard.snapshot_tables(), ctx.shard.id(), ctx.room);
+    terms.size_bytes = ctx.shard.workers().request(move || size_in_trash(&tables, shard, room)).await?.map_err(broken)?;
+    Ok(Some(terms))
 }
 
 impl StreamHandler for v1::WatchRoomRequest {

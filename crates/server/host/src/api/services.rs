@@ -17,7 +17,6 @@ use conclave_proto::methods::{Call, Kind};
 use conclave_proto::received::session_service_server::SessionServiceServer;
 use conclave_proto::v1;
 use conclave_types::limits::{MAX_FRAME_BYTES, MAX_UNARY_BYTES};
-use futures::TryFutureExt;
 use futures::future::BoxFuture;
 use tonic::body::Body;
 use tonic::server::Grpc;
@@ -55,7 +54,7 @@ pub fn add_services(routes: Routes, serving: Arc<Serving>) -> Routes {
         .add_service(CountOutput(Shed::new(HostPoolServiceServer::new(api.clone()), max_calls), memory.clone()))
         .add_service(PermitServiceServer::new(api.clone()).max_decoding_message_size(limits::MAX_MESSAGE_BYTES))
         .add_service(Shed::new(consumers, MAX_UNARY_CALLS))
-        .add_service(Shed::new(DirectoryServiceServer::new(api.clone()), MAX_UNARY_CALLS))
+        .add_service(CountOutput(Shed::new(DirectoryServiceServer::new(api.clone()), max_calls), memory.clone()))
         .add_service(Shed::new(RoomLivesServiceServer::new(api.clone()), MAX_UNARY_CALLS))
         .add_service(Shed::new(RoomKeyLookupServiceServer::new(api), MAX_UNARY_CALLS))
         .add_service(CountOutput(PeerCancellationAsStreamError(sessions), memory))
@@ -98,10 +97,14 @@ async fn serve(api: PublicApi, request: http::Request<Body>) -> Result<http::Res
 async fn serve_unary(api: &PublicApi, start: Start, request: http::Request<Body>) -> http::Response<Body> {
     let method = service_fn(|request: Request<Bytes>| {
         let (metadata, _, request) = request.into_parts();
-        start(api, metadata, request).map_ok(|mut response| match response.1.take() {
-            Some(share) => counted(response, share),
-            None => Response::new(response),
-        })
+        let claims = api.serving.claims(&metadata);
+        async move {
+            let mut response = start(api, claims?, request).await?;
+            Ok::<_, Status>(match response.1.take() {
+                Some(share) => counted(response, share),
+                None => Response::new(response),
+            })
+        }
     });
     Grpc::new(BytesCodec).max_decoding_message_size(MAX_REQUEST_BYTES).unary(method, request).await
 }

@@ -20,9 +20,9 @@ const MAX_PROBLEMS: usize = 20;
 
 pub async fn summarize(shard: &Shard, claims: &Claims, record: &RoomRecord) -> Result<v1::RoomSummary, Fault> {
     let leading = shard.leading()?;
-    let (tables, shard_id, room, now) = (shard.snapshot_tables(), shard.id(), record.uid, leading.time.stamp());
-    let overview =
-        shard.workers().request(move || read::room_overview(&tables, shard_id, room, now)).await?.map_err(broken)?;
+    let room = record.uid;
+    let overview = overview(shard, &leading, room).await?;
+    let noted = read::activity_time(&shard.tables(), shard.id(), room).map_err(broken)?;
     Ok(v1::RoomSummary {
         stored_bytes: overview.size.total(),
         queue_count: overview.queues.len() as u64,
@@ -31,9 +31,14 @@ pub async fn summarize(shard: &Shard, claims: &Claims, record: &RoomRecord) -> R
         message_count: overview.messages,
         file_count: overview.files,
         participant_count: leading.presence.count(room) as u64,
-        last_activity_time: overview.last_activity.max(Some(record.update_time)).map(timestamp),
+        last_activity_time: overview.last_activity.max(noted).max(Some(record.update_time)).map(timestamp),
         problems: if claims.may_list_queues() { problems(&leading, room, &overview.queues) } else { Vec::new() },
     })
+}
+
+pub async fn overview(shard: &Shard, leading: &LeaderState, room: RoomUid) -> Result<read::RoomOverview, Fault> {
+    let (tables, shard_id, now) = (shard.snapshot_tables(), shard.id(), leading.time.stamp());
+    shard.workers().request(move || read::room_overview(&tables, shard_id, room, now)).await?.map_err(broken)
 }
 
 fn problems(leading: &LeaderState, room: RoomUid, queues: &[QueueOverview]) -> Vec<v1::QueueProblem> {

@@ -53,6 +53,7 @@ pub struct LeaderState {
     pub streams: Streams,
     pub hub: Hub,
     pub pools: PoolFeed,
+    pub room_names: crate::rooms::index::NameIndex,
     pub presence: Presence,
     pub calls: Arc<Calls>,
     pub awareness: Awareness,
@@ -90,6 +91,7 @@ impl LeaderState {
             streams: Streams::default(),
             hub: Hub::default(),
             pools: PoolFeed::default(),
+            room_names: Default::default(),
             presence: Presence::new(time.clone()).reporting_to(calls.clone()),
             calls,
             awareness: Awareness::new(time),
@@ -147,9 +149,8 @@ impl LeaderState {
                     self.presence.forget_room(room);
                     self.awareness.forget_room(room);
                 }
-                // `ShardMachine::written` handles these two effects. This code runs only on the leader, but followers
-                // must act on them too.
-                Effect::DocumentDropped { .. } | Effect::VersionDeleted { .. } => {}
+                // `ShardMachine::written` handles these effects.
+                Effect::DocumentDropped { .. } | Effect::VersionDeleted { .. } | Effect::DocumentRestored { .. } => {}
             }
         }
         changes::publish(&self.hub, changed);

@@ -11,15 +11,14 @@ use std::iter::repeat_n;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytes::Bytes;
 use conclave_faults::{Bug, CAN_INJECT, is_counting, planted};
 use conclave_raft::{Committed, Reply, StateMachine, StateMachineError};
 use conclave_room::operation::AckDeliveries;
-use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm};
-use conclave_room_wire::log::decode_batch;
+use conclave_room::{Applied, Batch, Command, Effect, NewValue, Operation, Role, TableError, TableReads, Warm};
+use conclave_room_wire::log::RecentNames;
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_telemetry::instruments::HostInstruments;
-use conclave_types::{ShardId, Timestamp};
+use conclave_types::{RoomUid, ShardId, Timestamp};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tracing::error;
@@ -28,6 +27,8 @@ use crate::documents::edited::Edited;
 use crate::documents::marks::Marks;
 use crate::history::queue_writes::{QueueWrites, Recorder};
 use crate::queues::counts::{CumulativeQueueCounts, QueueOperationKind, Tally};
+use crate::rooms::index::NameChange;
+use crate::rooms::watchers::RoomWatchers;
 use crate::shard::directory::ProjectSlots;
 use crate::shard::leadership::LeaderState;
 use crate::shard::room_names::RoomNames;
@@ -45,6 +46,7 @@ pub struct SharedShardState {
     pub edited: Edited,
     pub project_slots: ProjectSlots,
     pub room_names: RoomNames,
+    pub room_watchers: Arc<RoomWatchers>,
     /// Running totals of queue item counts. They cover only the time in which this replica was the leader.
     pub queues: CumulativeQueueCounts,
     pub queue_writes: QueueWrites,
@@ -64,6 +66,7 @@ impl Default for SharedShardState {
             edited: Edited::default(),
             project_slots: ProjectSlots::default(),
             room_names: RoomNames::default(),
+            room_watchers: Arc::default(),
             queues: CumulativeQueueCounts::default(),
             queue_writes: QueueWrites::default(),
             snapshots_installed: AtomicU64::new(0),
@@ -114,12 +117,16 @@ pub struct ShardMachine {
     /// only to reuse the allocation.
     actions: Vec<QueueOperationKind>,
     recorder: Recorder,
+    names: RecentNames,
     /// Cache of the records that were decoded while the previous batch of entries was applied. The cache never becomes
     /// outdated: only this state machine changes those records, and `replaced` clears the cache when the whole state is
     /// replaced.
     warm: Warm,
     /// Earliest deadline of the timers that the last applied entries added or removed.
     changed_deadline: Option<Timestamp>,
+    /// The names that the last applied entries changed, and the rooms if a listing is watched on this host.
+    changed_names: Vec<NameChange>,
+    changed_rooms: Vec<RoomUid>,
 }
 
 impl ShardMachine {
@@ -132,8 +139,11 @@ impl ShardMachine {
             tally: Tally::default(),
             actions: Vec::new(),
             recorder: Recorder::default(),
+            names: RecentNames::default(),
             warm: Warm::default(),
             changed_deadline: None,
+            changed_names: Vec::new(),
+            changed_rooms: Vec::new(),
         }
     }
 }
@@ -144,12 +154,17 @@ impl StateMachine for ShardMachine {
         if CAN_INJECT && !is_counting() {
             self.warm.requests.check_answers();
         }
-        let mut batch = Batch::new(self.shard, &tables, std::mem::take(&mut self.warm)).map_err(stopped)?;
-        let mut replies = Vec::with_capacity(entries.len());
         let is_counted = self.signals.leading.read().is_some();
+        // Clients write only through a leader state, so none appears between one of their entries and its effects.
+        let role = if is_counted || entries.iter().any(|entry| entry.awaited) { Role::Leader } else { Role::Follower };
+        let batch = Batch::new(self.shard, &tables, std::mem::take(&mut self.warm)).map_err(stopped)?;
+        let mut batch = batch.with_role(role);
+        let mut replies = Vec::with_capacity(entries.len());
         for entry in entries {
             self.signals.instruments.traced.applying(&entry.payload);
-            let (stamp, mut commands) = decode_batch(entry.payload.clone())
+            let (stamp, mut commands) = self
+                .names
+                .decode_batch(&entry.payload)
                 .map_err(|error| StateMachineError::Entry { index: entry.index, reason: error.to_string() })?;
             if planted(Bug::IgnoreFence) {
                 commands
@@ -171,24 +186,31 @@ impl StateMachine for ShardMachine {
             if is_counted {
                 self.tally.count_expiries_and_dead_letters(endings);
             }
-            self.effects.extend(effects);
-            replies.push(Box::new(outcomes) as Reply);
+            if self.effects.is_empty() {
+                self.effects = effects;
+            } else {
+                self.effects.extend(effects);
+            }
+            replies.push(if entry.awaited { Box::new(outcomes) as Reply } else { Box::new(()) });
         }
-        let (changed, warm) = batch.finish();
-        self.warm = warm;
-        let deadline = conclave_room::earliest_changed_deadline(self.shard, &changed).map_err(stopped)?;
-        self.changed_deadline = self.changed_deadline.into_iter().chain(deadline).min();
-        writes.reserve(changed.iter().map(|(key, value)| (key.len(), value.as_ref().map_or(0, Bytes::len))));
-        for (key, value) in changed {
-            if let Some((slot, project, room)) = conclave_room::read::parse_directory_key(self.shard, &key) {
+        let are_rooms_watched = is_counted && !self.signals.room_watchers.is_empty();
+        self.warm = batch.finish_into(|key, value| {
+            if are_rooms_watched {
+                self.changed_rooms.extend(conclave_room::read::parse_room_header_key(self.shard, key));
+            }
+            let deadline = conclave_room::timer_deadline(self.shard, key);
+            self.changed_deadline = self.changed_deadline.into_iter().chain(deadline).min();
+            if let Some((slot, project, room)) = conclave_room::read::parse_directory_key(self.shard, key) {
                 self.signals.project_slots.insert(project.clone(), slot);
-                self.signals.room_names.begin_change(&(project, room));
+                self.signals.room_names.begin_change(&(project.clone(), room.clone()));
+                self.changed_names.push(NameChange { project, name: room, is_taken: value != NewValue::Deleted });
             }
             match value {
-                Some(value) => writes.put_without_copying(Family::State, key, value),
-                None => writes.delete(Family::State, key),
+                NewValue::Deleted => writes.delete(Family::State, key),
+                NewValue::Borrowed(value) => writes.put(Family::State, key, value),
+                NewValue::Shared(value) => writes.put_without_copying(Family::State, key, value),
             }
-        }
+        });
         Ok(replies)
     }
 
@@ -200,6 +222,8 @@ impl StateMachine for ShardMachine {
         let leading = self.signals.leading.read().clone();
         if let Some(leading) = leading {
             self.signals.queues.add(tally);
+            self.changed_names.iter().for_each(|change| leading.room_names.note(change));
+            self.signals.room_watchers.wake(self.shard, &self.changed_rooms, &self.changed_names);
             leading.documents.follow(&effects);
             leading.pools.note(&effects, &self.warm);
             leading.run(effects);
@@ -208,6 +232,8 @@ impl StateMachine for ShardMachine {
                 self.signals.plan_next_advance_after_change(self.shard, &*self.engine, changed);
             }
         }
+        self.changed_names.clear();
+        self.changed_rooms.clear();
     }
 
     fn replaced(&mut self) -> Result<(), StateMachineError> {
@@ -251,11 +277,12 @@ mod released;
 mod tests {
     use std::collections::BTreeMap;
 
+    use bytes::Bytes;
     use conclave_room::operation::{CreateRoom, LeaseItems, SendItems};
     use conclave_room::{Origin, Outcome};
     use conclave_room_wire::log::encode_batch;
     use conclave_storage::{EngineView, KeyRange, MemoryEngine};
-    use conclave_types::{RoomNumber, RoomUid, Slot};
+    use conclave_types::{RoomNumber, Slot};
 
     use super::*;
 

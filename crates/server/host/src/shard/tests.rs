@@ -69,6 +69,7 @@ fn shard_parts(engine: Arc<dyn Engine>, held: &HeldShards, leadership_changed: w
         instruments: Arc::default(),
         clock: Arc::new(Running(Instant::now())),
         voters: Arc::new(|_| Box::new(Alone)),
+        room_watchers: Arc::default(),
         held: Arc::downgrade(held),
         leadership_changed,
     })

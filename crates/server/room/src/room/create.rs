@@ -45,10 +45,12 @@ impl Apply for CreateRoom {
         }
         let header = RoomHeader {
             state: RoomState::Active,
+            is_locked: false,
             revision,
             etag: revision.0,
             create_time: now,
             update_time: now,
+            activity_time: None,
             queues: 0,
             live_queues: 0,
             deleted_queues: 0,

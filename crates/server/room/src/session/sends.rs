@@ -139,10 +139,10 @@ impl Sends {
     pub fn end(self, state: &mut State<'_>) -> Result<(), TableError> {
         let Sends { frame, room, record, queue, outcomes, .. } = self;
         let revision = room.revision;
+        state.set_actor(Actor { participant: Some(frame.owner), session: Some(frame.session) });
         state.set_room(frame.room, Some(room));
         *state.session_outcomes_in_log_entry(frame.room, frame.session) = outcomes;
         state.set_session(frame.room, frame.session, Some(record));
-        state.set_actor(Actor { participant: Some(frame.owner), session: Some(frame.session) });
         queue.store_at_revision(state, revision)?;
         state.keep();
         Ok(())

@@ -10,7 +10,7 @@ use crate::codec::{Record, damaged};
 use crate::document::changes::PathChangeSummary;
 use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::entry::StateHeader;
-use crate::keys::{Keys, QueueNumber};
+use crate::keys::{Keys, QueueNumber, Tag};
 use crate::message::MessageLogSummary;
 use crate::queue::consumer::ConsumerRecord;
 use crate::queue::packed::{lowest_possible_pack_start, scan_packs_from_item_number};
@@ -22,7 +22,8 @@ use crate::{TableError, TableReads, Tables};
 impl State<'_> {
     /// Returns the room's header record, or `None` if the room does not exist or is being deleted.
     pub fn active_room(&mut self, room: RoomUid) -> Result<Option<RoomHeader>, TableError> {
-        Ok(self.room(room)?.filter(|header| header.state == RoomState::Active))
+        let header = self.room(room)?;
+        Ok(header.filter(|it| it.state == RoomState::Active || (self.is_firing_timers && it.state == RoomState::Withdrawn)))
     }
 
     pub fn room(&mut self, room: RoomUid) -> Result<Option<RoomHeader>, TableError> {
@@ -36,10 +37,19 @@ impl State<'_> {
         Ok(self.room(room)?.map(|header| header.revision).unwrap_or_default())
     }
 
-    /// Keeps the room's state header, which may have changed since the caller read `header`.
+    /// Keeps the room's state header, which may have changed since the caller read `header`. Notes the activity if a
+    /// participant has given the room a new revision.
     pub fn set_room(&mut self, room: RoomUid, mut header: Option<RoomHeader>) {
-        if let (Some(header), Some(cached)) = (&mut header, self.records.rooms.peek(&room)) {
-            header.state_header = cached.state_header;
+        let is_noted = self.level >= conclave_types::FeatureLevel(5) && self.actor().participant.is_some();
+        let now = self.clock();
+        if let Some(header) = &mut header {
+            let cached = self.records.rooms.peek(&room);
+            if let Some(cached) = cached {
+                (header.state_header, header.activity_time) = (cached.state_header, cached.activity_time);
+            }
+            if is_noted && cached.is_none_or(|cached| cached.revision != header.revision) {
+                header.activity_time = Some(now);
+            }
         }
         self.records.rooms.set(room, header);
     }
@@ -70,7 +80,7 @@ impl State<'_> {
         self.find_queue(room, queue)?.ok_or_else(|| damaged("queue header", "missing"))
     }
 
-    pub(super) fn find_queue(&mut self, room: RoomUid, queue: QueueNumber) -> Result<Option<QueueHeader>, TableError> {
+    pub fn find_queue(&mut self, room: RoomUid, queue: QueueNumber) -> Result<Option<QueueHeader>, TableError> {
         let State { keys, overlay, records, .. } = self;
         let header = records.queues.get(&(room, queue), || load(overlay, &keys.queue_header(room, queue)))?;
         Ok(header.cloned())
@@ -81,6 +91,12 @@ impl State<'_> {
         let before = self.records.queues.peek(&(room, queue)).map_or(Backlog::NONE, Backlog::of);
         self.update_shard_item_counts(before, header.as_ref().map_or(Backlog::NONE, Backlog::of));
         self.records.queues.set((room, queue), header);
+    }
+
+    /// Returns the queues of a room that the cache knows of, which may be deleted.
+    pub fn cached_queue_numbers(&self, room: RoomUid) -> BTreeSet<QueueNumber> {
+        let all = (room, QueueNumber(0))..=(room, QueueNumber(u32::MAX));
+        self.records.queues.cached_keys_in_range(all).map(|(_, number)| *number).collect()
     }
 
     /// Returns the highest item number of any queue of a room. Reads the header of each queue.
@@ -169,7 +185,7 @@ impl State<'_> {
     }
 
     pub fn set_pack(&mut self, room: RoomUid, queue: QueueNumber, first: u64, pack: Pack) {
-        self.overlay.put(self.keys.pack(room, queue, first), pack.encode());
+        self.overlay.set_record(self.keys.inline_item(room, Tag::Pack, queue, first), Some(&pack));
         self.records.packs.follow((room, queue, first), Some(Arc::new(pack)));
     }
 
@@ -193,7 +209,7 @@ impl State<'_> {
     }
 
     pub fn set_consumer(&mut self, room: RoomUid, queue: QueueNumber, name: &str, record: Option<ConsumerRecord>) {
-        super::write(&mut self.overlay, self.keys.consumer(room, queue, name), record.as_ref());
+        self.overlay.set_record(self.keys.consumer(room, queue, name), record.as_ref());
         self.records.consumers.follow((room, queue, name.into()), record);
     }
 
