@@ -75,9 +75,9 @@ async fn http_and_the_command_line_transfer_files_and_refuse_bad_input() -> Resu
 async fn check_both_homes(cluster: &mut Cluster, store: &mut ObjectStore, scale: &Scale) -> Result<()> {
     let (gateway, address) = start_gateway_with_store(cluster)?;
     cluster.client_with_room("ada", "first").await?;
-    let token = cluster.token("ada").await?;
-    let embedded = User::join(&cluster.address(), &token, "embedded").await?;
-    let stored = User::join(&address, &token, "stored").await?;
+    let token = cluster.run_as_operator(&["token", "create", "--name=ada", "--scope=admin", "--scope=purge"]).await?;
+    let embedded = User::join(&cluster.address(), token.trim(), "embedded").await?;
+    let stored = User::join(&address, token.trim(), "stored").await?;
     let users = [&embedded, &stored];
     let settings = [
         &object_store::SETTINGS[..],

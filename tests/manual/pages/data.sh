@@ -41,3 +41,12 @@ page_queues() {
     prints rejected:timeout
     conclave room queue peek cafe orders | grep 'cold tea'
 }
+
+page_trash() {
+    example 1
+    prints drafts/one.txt
+    [[ $(conclave room files get lab drafts/one.txt -) == draft ]]
+    example 2
+    [[ $(conclave trash list lab) != *one.txt* ]]
+    example 3
+}

@@ -200,7 +200,10 @@ async fn meshagent_key_signs_unexpiring_tokens(fixture: &Fixture) -> Result<()> 
     let caller = fixture.caller(&key.text).await?;
     ensure!(caller.credential() == CredentialKind::ApiKey && caller.source == key.name, "{caller:?}");
     ensure!(caller.project == PROJECT && caller.participant == format!("key-{}", &key_id[..8]), "{caller:?}");
-    ensure!(caller.scopes == ["admin", "keys", "secrets"] && caller.room.is_empty() && !caller.operator, "{caller:?}");
+    ensure!(
+        caller.scopes == ["admin", "keys", "purge", "secrets"] && caller.room.is_empty() && !caller.operator,
+        "{caller:?}"
+    );
     Ok(())
 }
 

@@ -40,7 +40,7 @@ async fn every_method_keeps_the_contract_that_it_declares() -> Result<()> {
         let fixture = Fixture::start(1).await?;
         let _tables = conclave_tests::table_server::TableServer::start(&fixture.cluster, &[]).await?;
         let token = Signer::from_key(&fixture.key)?
-            .sign_with_scopes(conclave_auth::AccessibleRooms::All, &["admin", "keys", "secrets"])?;
+            .sign_with_scopes(conclave_auth::AccessibleRooms::All, &["admin", "keys", "purge", "secrets"])?;
         let (client, owner) = (fixture.user(&token).await?, fixture.user(&fixture.key).await?);
         let files = FileDescriptorSet::decode(conclave_proto::FILE_DESCRIPTOR_SET)?.file.into_iter();
         let messages =

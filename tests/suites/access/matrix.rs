@@ -31,7 +31,7 @@ const OTHER_ROOM: &str = "elsewhere";
 /// Every scope that a participant token can have, except `admin`, which would include most of the others.
 const ALL_SCOPES: &str = "rooms.read rooms.write rooms.list queues.send queues.receive queues.signal queues.list \
                           messaging.broadcast messaging.send messaging.read messaging.list sync state files \
-                          calls.call calls.serve secrets manage sql tables memory keys streams";
+                          calls.call calls.serve secrets manage sql tables memory keys streams purge";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[expect(clippy::print_stdout, reason = "the matrix is a result that people read")]

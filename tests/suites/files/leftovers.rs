@@ -19,7 +19,7 @@ pub async fn check(users: [&User; 2], store: &ObjectStore, count: usize) -> Resu
     doomed.put("file", MIB + 1).await?;
     doomed.call(doomed.begin("upload", 3_600_000).await?).await?;
     ensure!(store.keys().await?.len() == 2, "a file and an upload of one part each must have two objects");
-    doomed.call(DeleteRoomRequest { name: doomed.parent(), ..Default::default() }).await?;
+    doomed.call(DeleteRoomRequest { name: doomed.parent(), purge: true, ..Default::default() }).await?;
 
     for user in users {
         user.set_limits(FileLimits { download_grace: Some(duration_of_ms(1)), ..Default::default() }).await?;
@@ -48,7 +48,10 @@ async fn interrupt_one_and_delete_one(user: &User, index: usize) -> Result<()> {
     let UploadPartRequest { name, upload, data, .. } = part;
     let size_bytes = data.len() as u64;
     user.call(FinishUploadRequest { name: name.clone(), upload, size_bytes, ..Default::default() }).await?;
-    ensure!(user.call(DeleteFileRequest { name, ..Default::default() }).await?.deleted, "there was no file");
+    ensure!(
+        user.call(DeleteFileRequest { name, purge: true, ..Default::default() }).await?.deleted,
+        "there was no file"
+    );
     Ok(())
 }
 

@@ -16,7 +16,7 @@ pub const SCOPES: &str = "admin, read, rooms.read, rooms.write, rooms.list, queu
                           manage=SERVICE, manage.read=SERVICE, models, models=MODEL, sql, sql=NAME, sql.read=NAME, \
                           tables, tables=NAME, tables.read=NAME, memory, memory=NAME, memory.read=NAME, secrets, \
                           secrets=NAME, secrets.read=NAME, streams, streams=PATH, streams.read=PATH, \
-                          keys, usage, mesh, mesh.watch";
+                          keys, purge, usage, mesh, mesh.watch";
 
 /// The scope that stands for [`READING_SCOPES`].
 const READ: &str = "read";
@@ -147,7 +147,7 @@ impl Rights {
         Some(())
     }
 
-    fn flags(&mut self) -> [(&'static str, &mut bool); 14] {
+    fn flags(&mut self) -> [(&'static str, &mut bool); 15] {
         [
             ("admin", &mut self.admin),
             ("rooms.read", &mut self.rooms.read),
@@ -160,6 +160,7 @@ impl Rights {
             ("messaging.list", &mut self.messaging.list),
             ("calls.serve", &mut self.calls.serve),
             ("keys", &mut self.keys),
+            ("purge", &mut self.purge),
             ("usage", &mut self.usage),
             ("mesh", &mut self.mesh),
             ("mesh.watch", &mut self.mesh_watch),
@@ -221,7 +222,7 @@ mod tests {
         for scope in SCOPES.split(", ").filter(|scope| *scope != READ).map(str::to_lowercase) {
             assert_eq!(Rights::from_scopes(&[&scope]).unwrap().to_scopes(), [scope]);
         }
-        assert_eq!(Rights::owner().to_scopes(), ["admin", "keys", "secrets"]);
+        assert_eq!(Rights::owner().to_scopes(), ["admin", "keys", "purge", "secrets"]);
     }
 
     #[test]

@@ -17,6 +17,7 @@ pub mod position;
 pub mod selector;
 pub mod system;
 pub mod text;
+pub mod trash;
 
 pub use clock::Clock;
 pub use document::{AddedClocks, Clocks, DocumentNumber, Fit, RequiredClock, UpdateClocks, YjsClient};
@@ -32,3 +33,4 @@ pub use names::{
 };
 pub use position::{Revision, Sequence, Timestamp};
 pub use selector::KeySelector;
+pub use trash::TrashId;

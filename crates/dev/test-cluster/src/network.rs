@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use conclave_network::{Connection, Dial, Dialing, Incoming, Network};
 use futures::StreamExt;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -15,16 +16,27 @@ const BUFFER_BYTES: usize = 256 << 10;
 
 /// Returns a listener, and a network in which every address leads to it.
 pub fn listen() -> (Incoming, Network) {
-    let (dialer, dialed) = mpsc::channel(BACKLOG);
-    (Incoming::Other(ReceiverStream::new(dialed).map(Ok).boxed()), Network::Other(Arc::new(Dialer(dialer))))
+    let dialer = Arc::new(Dialer::default());
+    (dialer.listen(), Network::Other(dialer))
 }
 
-struct Dialer(mpsc::Sender<Box<dyn Connection>>);
+/// Leads every address to the latest listener.
+#[derive(Default)]
+pub struct Dialer(Mutex<Option<mpsc::Sender<Box<dyn Connection>>>>);
+
+impl Dialer {
+    pub fn listen(&self) -> Incoming {
+        let (dialer, dialed) = mpsc::channel(BACKLOG);
+        *self.0.lock() = Some(dialer);
+        Incoming::Other(ReceiverStream::new(dialed).map(Ok).boxed())
+    }
+}
 
 impl Dial for Dialer {
     fn dial(&self, _address: &str) -> Dialing {
-        let listener = self.0.clone();
+        let listener = self.0.lock().clone();
         Box::pin(async move {
+            let listener = listener.ok_or(io::ErrorKind::ConnectionRefused)?;
             let (client, server) = tokio::io::duplex(BUFFER_BYTES);
             listener.send(Box::new(server)).await.map_err(|_| io::ErrorKind::ConnectionRefused)?;
             Ok(Box::new(client) as Box<dyn Connection>)

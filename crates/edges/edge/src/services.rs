@@ -162,7 +162,11 @@ fn authorize(call: &ServiceCall, service: &str) -> Result<(), ApiError> {
     if matches!((call.rank, service), (Rank::Operator, "usage" | "models" | "cluster")) {
         return Ok(());
     }
-    check_resource(&call.claims, peek_resource_name(&call.request)?.unwrap_or_default())
+    match (service, peek_resource_name(&call.request)?.unwrap_or_default()) {
+        // Its handlers leave out the rooms that the caller does not cover.
+        ("trash", "rooms/-") => Ok(()),
+        (_, resource) => check_resource(&call.claims, resource),
+    }
 }
 
 fn check_scope(call: &ServiceCall, service: &str) -> Result<(), ApiError> {

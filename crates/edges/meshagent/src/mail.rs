@@ -56,7 +56,8 @@ pub async fn read(connection: &Connection, path: &str) -> Result<Option<Content>
 
 /// Acknowledges the item and deletes its file. If the lease has ended, both stay for the next receiver.
 pub async fn remove(connection: &Connection, path: &str, ack: AckDeliveriesRequest) -> Result<()> {
-    let delete = DeleteFileRequest { name: format!("{}/files/{path}", connection.room), ..Default::default() };
+    let delete =
+        DeleteFileRequest { name: format!("{}/files/{path}", connection.room), purge: true, ..Default::default() };
     let transaction =
         Transaction { conditions: Vec::new(), writes: vec![Write::AckDeliveries(ack), Write::DeleteFile(delete)] };
     transaction.commit(&actor(connection).room(&last_path_segment(&connection.room))).await?;
@@ -65,7 +66,11 @@ pub async fn remove(connection: &Connection, path: &str, ack: AckDeliveriesReque
 
 /// In MeshAgent, the grant for a queue is enough to read its mail.
 fn actor(connection: &Connection) -> Actor {
-    connection.caller.actor_with_scopes(&["queues.receive".to_owned(), format!("files={MAIL_FOLDER}*")])
+    connection.caller.actor_with_scopes(&[
+        "queues.receive".to_owned(),
+        "purge".to_owned(),
+        format!("files={MAIL_FOLDER}*"),
+    ])
 }
 
 #[cfg(test)]

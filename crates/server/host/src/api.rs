@@ -20,6 +20,7 @@ mod session;
 
 mod commit;
 mod consumers;
+mod deleted_projects;
 mod directory;
 mod documents;
 mod files;
@@ -41,6 +42,7 @@ mod sessions;
 mod state;
 mod streams;
 mod toolkits;
+mod trash;
 mod uploads;
 
 mod cancel_as_error;

@@ -191,7 +191,7 @@ impl Verdict {
 
 /// Returns the space above the reserve that is kept for small projects. On a small disk, it is a quarter of the space
 /// that data can use.
-fn margin_bytes(DiskSpace { total_bytes, reserve_bytes, .. }: DiskSpace) -> u64 {
+pub fn margin_bytes(DiskSpace { total_bytes, reserve_bytes, .. }: DiskSpace) -> u64 {
     reserve_bytes.max(total_bytes / MARGIN_DIVISOR).min(total_bytes.saturating_sub(reserve_bytes) / 4)
 }
 

@@ -7,3 +7,4 @@ pub mod membership;
 pub mod readiness;
 pub mod reclaim;
 pub mod scrub;
+pub mod trash;

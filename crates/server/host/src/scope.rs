@@ -120,6 +120,10 @@ pub fn check_room_level_scope(claims: &Claims, scope: Scope) -> Result<(), Fault
     }
 }
 
+pub fn check_may_purge(claims: &Claims) -> Result<(), Fault> {
+    need(claims.rights.purge, "purge")
+}
+
 pub fn check_room_access(claims: &Claims, room: &RoomName) -> Result<(), Fault> {
     if !claims.covers_room(room) {
         room.check_not_system()?;

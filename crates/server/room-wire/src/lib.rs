@@ -14,3 +14,4 @@ pub mod items;
 pub mod output;
 pub mod refusal;
 pub mod results;
+pub mod trash;

@@ -17,6 +17,10 @@ pub fn refused(refusal: Refusal) -> ApiError {
             (ErrorReason::ArchiveInvalid, "the archive's records contradict each other: export the room again")
         }
         Refusal::EtagMismatch => (ErrorReason::EtagMismatch, "the etag is not the room's present one: read again"),
+        Refusal::RoomLocked => (ErrorReason::DeletionLocked, "the room is locked against deletion: unlock it first"),
+        Refusal::TrashEntryNotFound => {
+            (ErrorReason::TrashEntryNotFound, "the trash has no such entry: it has expired, or was restored or purged")
+        }
         Refusal::QueueNotFound => (ErrorReason::QueueNotFound, "the queue does not exist"),
         Refusal::QueueLimit => (ErrorReason::QueueLimit, "the room holds as many queues as it may"),
         Refusal::QueueExists => (ErrorReason::QueueExists, "a queue of this name exists: update it instead"),

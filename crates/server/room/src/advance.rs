@@ -24,10 +24,11 @@ use crate::keys::Due;
 use crate::message::trim::trim;
 use crate::queue::expire as queue;
 use crate::room::purge::purge;
+use crate::room::withdraw::note_documents;
 use crate::session::expire as session;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{Outcome, TableError, job, request, stream};
+use crate::{Outcome, TableError, job, request, stream, trash};
 
 /// Maximum total size of the queue items that one command reads or writes. One write batch must hold all changes of a
 /// log entry, and this limit keeps that batch small.
@@ -119,6 +120,7 @@ fn fire(
     revisions: &mut Revisions,
 ) -> Result<(), TableError> {
     state.settle();
+    state.is_firing_timers = true;
     for (deadline, due) in timers {
         if budget.left() == 0 {
             break;
@@ -161,6 +163,9 @@ fn handle(
 ) -> Result<(), TableError> {
     match due {
         Due::Purge(room) => purge(state, deadline, room, budget),
+        Due::Trash(room, revision) => trash::timers::expire(state, deadline, room, revision, budget),
+        Due::TrimTrash(project) => trash::timers::trim(state, deadline, project, budget),
+        Due::NoteDocuments(room, from) => note_documents(state, deadline, room, from, budget),
         Due::Request(ids) => request::forget(state, deadline, ids, budget),
         Due::Former(names) => former::expire_removed_document_records(state, deadline, names, budget),
         Due::Queue(_, room, _)
@@ -174,6 +179,7 @@ fn handle(
         | Due::Stream(room, _)
         | Due::Pieces(room, ..)
         | Due::Abandoned(room, ..)
+        | Due::EraseHeld(room, _)
         | Due::Dropped(room, _)
             if state.active_room(room)?.is_none() =>
         {
@@ -209,6 +215,7 @@ fn handle(
         Due::Pieces(room, content, from) => {
             stream::delete::remove_pieces(state, deadline, room, (content, from), budget)
         }
+        Due::EraseHeld(room, prefix) => trash::held::erase_step(state, deadline, room, &prefix, budget),
         Due::Trim(room) => trim(state, deadline, room, budget),
         Due::Entries(room) => remove_expired_entries(state, deadline, room, budget),
         Due::Dropped(room, document) => delete_batch_of_clocks_and_versions(state, deadline, room, document, budget),

@@ -20,6 +20,7 @@ pub(crate) mod delete;
 pub(crate) mod former;
 pub(crate) mod push;
 pub(crate) mod rename;
+pub(crate) mod trash;
 pub(crate) mod version;
 
 use conclave_types::limits::MAX_DOCUMENTS_PER_ROOM;

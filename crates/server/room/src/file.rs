@@ -14,6 +14,7 @@ pub(crate) mod header;
 pub(crate) mod part;
 pub(crate) mod refusal;
 pub(crate) mod retired;
+pub(crate) mod trash;
 pub(crate) mod upload;
 pub(crate) mod write;
 

@@ -7,16 +7,16 @@
 //! Counters jump to a value derived from the time. A fixed distance would repeat numbers when one backup is restored
 //! twice. The jump is no log entry: it rewrites a stopped replica, from which all other replicas are then copied.
 
-use conclave_types::{Revision, RoomKeyNumber, RoomNumber, RoomUid, ShardId, Slot, Timestamp};
+use conclave_types::{Revision, RoomKeyNumber, RoomUid, ShardId, Timestamp};
 
-use crate::codec::{Record, damaged};
+use crate::codec::Record;
 use crate::keys::Keys;
 use crate::queue::QueueHeader;
 use crate::room::RoomHeader;
 use crate::room::floor::Floor;
 use crate::room_key::RoomKeyCounts;
 use crate::state::{ShardHeader, load};
-use crate::{SkippedRevisions, TableError, TableReads, Writes};
+use crate::{RoomState, SkippedRevisions, TableError, TableReads, Writes, backup};
 
 /// Start of 2025. An earlier time comes from a clock that was never set.
 const EARLIEST: Timestamp = Timestamp(1_735_689_600_000);
@@ -59,17 +59,22 @@ impl Jump {
         mut store: impl FnMut(Writes) -> Result<(), E>,
     ) -> Result<(), E> {
         let keys = Keys::new(shard);
-        for pair in reads.scan(&keys.prefix_of_rooms_in_slot(Slot(0)), &keys.room_directory_end_key()) {
-            let (key, value) = pair?;
-            let (slot, ..) = keys.parse_room_directory_key(&key)?;
-            store(self.room_writes(reads, &keys, RoomUid { slot, number: RoomNumber::decode(value)? })?)?;
+        for room in backup::rooms(reads, shard)? {
+            let header: Option<RoomHeader> = load(reads, &keys.room_header_key(room))?;
+            if let Some(header) = header.filter(|header| header.state != RoomState::Deleting) {
+                store(self.room_writes(reads, &keys, room, header)?)?;
+            }
         }
         store(self.shard_writes(reads, &keys)?)
     }
 
-    fn room_writes(self, reads: &impl TableReads, keys: &Keys, room: RoomUid) -> Result<Writes, TableError> {
-        let mut header: RoomHeader =
-            load(reads, &keys.room_header_key(room))?.ok_or_else(|| damaged(RoomHeader::NAME, "missing for a name"))?;
+    fn room_writes(
+        self,
+        reads: &impl TableReads,
+        keys: &Keys,
+        room: RoomUid,
+        mut header: RoomHeader,
+    ) -> Result<Writes, TableError> {
         let revision = Revision(self.past(header.revision.0));
         let skipped = SkippedRevisions::load(reads, keys, room)?.with(header.revision.next()..revision);
         let mut writes = vec![(keys.skipped_revisions(room), Some(skipped.encode()))];

@@ -40,6 +40,8 @@ pub(crate) mod stream;
 
 pub(crate) mod output;
 
+pub(crate) mod trash;
+
 pub(crate) mod commit;
 
 pub(crate) mod secret;
@@ -73,7 +75,7 @@ mod tests;
 
 pub use advance::in_turns::RoomTimers;
 pub use advance::planner::TurnPlanner;
-pub use apply::{Batch, Writes, apply};
+pub use apply::{Batch, Role, Writes, apply};
 pub use command::{
     Command, Configure, ConsumerStreamEvent, EarliestDelivery, ItemOptions, MessageRetention, Origin, Receiver,
     SessionFrame, Stamp,
@@ -97,7 +99,7 @@ pub use job::update::StepChange;
 pub use job::{FLOW_LEVEL, Flow, Job, Parent, Parking, Signal, Signals, Step, StepSource, StepState};
 pub use jump::{ClockOutOfRange, Jump};
 pub use local::DocumentCompactionState;
-pub use next_advance::{earliest_changed_deadline, next_advance};
+pub use next_advance::{next_advance, timer_deadline};
 pub use operation::{Advance, Operation};
 pub use outbox::records::{OutboxEvent, OutboxHeader, OutboxRoom};
 pub use outbox::update::PresenceChange;
@@ -105,6 +107,7 @@ pub use outcome::{
     Applied, CancelResult, Change, ChangeKind, DeliveredItem, DeliveryResult, Effect, Endings, Outcome, Refusal,
 };
 pub use output::{Conclusion, OutputRefusal};
+pub use overlay::NewValue;
 pub use queue::inherit::{Retries, RetryOrigins};
 pub use queue::{
     Backlog, DeadLetter, DeadLetterReason, Failure, FailureKind, Overflow, QueueSettings, QueueState, QueueTotals,
@@ -125,3 +128,6 @@ pub use state::Warm;
 pub use stream::Stream;
 pub use stream::shift::Shift;
 pub use tables::{Pairs, ReverseReads, TableError, TableReads, Tables};
+pub use trash::change::TrashChange;
+pub use trash::index::TrashPosition;
+pub use trash::{Held, HeldKind, TrashContent, TrashEntry, TrashTerms, TrashedDocument};

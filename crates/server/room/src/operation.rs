@@ -64,8 +64,13 @@ operations! {
     CreateRoom in room::create = Some(1),
     UpdateRoom in room::update = Some(2),
     DeleteRoom in room::delete = Some(3),
+    LockRoom in room::lock = Some(151),
+    ChangeTrash in trash::change = Some(150),
+    AddToTrash in trash::held = Some(152),
+    TakeFromTrash in trash::held = Some(153),
     ResumeRoomLife in room::resume_life = Some(121),
     ForgetRoomLives in room::forget_lives = None,
+    MoveProject in room::move_project = None,
     AttachSession in session::attach = None,
     SendItems in queue::send = Some(4),
     MergedSends in queue::send = Some(4),
@@ -146,6 +151,7 @@ impl Operation {
         match self.apply(state) {
             Ok(outcome) => {
                 crate::job::follow_up::run(state)?;
+                state.is_firing_timers = false;
                 state.keep();
                 Ok(outcome)
             }

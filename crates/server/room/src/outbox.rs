@@ -11,12 +11,12 @@ pub(crate) mod records;
 pub(crate) mod update;
 
 use conclave_types::system::{MAX_OUTBOX_EVENTS, MAX_ROOM_OUTBOX_EVENTS, SUBMISSION_KEY, SUBMITTED};
-use conclave_types::{EntryKey, QueueName, RoomUid};
+use conclave_types::{EntryKey, ProjectId, QueueName, RoomUid};
 
 use crate::codec::Record;
 use crate::room::RoomNameAndLabels;
 use crate::state::{State, load};
-use crate::{DeadLetterReason, Effect, TableError};
+use crate::{DeadLetterReason, Effect, RoomState, TableError};
 use records::{OutboxEvent, OutboxHeader, OutboxRoom};
 use update::PresenceChange;
 
@@ -27,16 +27,19 @@ pub(crate) enum OutboxChange {
     RoomCreated,
     RoomUpdated,
     RoomDeleted,
+    RoomTrashed,
+    RoomRestored,
+    RoomPurged,
     FileWritten { path: String, size: u64 },
     FileDeleted { path: String },
     DeadLettered { queue: QueueName, item: u64, reason: DeadLetterReason, to_queue: QueueName, to_item: u64 },
     Presence(PresenceChange),
 }
 
-/// Stores a notification. System rooms and purged rooms have none.
+/// Stores a notification. System rooms, withdrawn rooms and purged rooms have none.
 pub(crate) fn record(state: &mut State<'_>, room: RoomUid, change: OutboxChange) -> Result<(), TableError> {
     let mut header = OutboxHeader::load(&state.overlay, &state.keys)?;
-    if !header.is_followed {
+    if !header.is_followed || state.room(room)?.is_some_and(|room| room.state == RoomState::Withdrawn) {
         return Ok(());
     }
     let Some(mut indexed) = index_entry(state, room)?.filter(|indexed| !indexed.name.is_system()) else {
@@ -56,6 +59,15 @@ pub(crate) fn record(state: &mut State<'_>, room: RoomUid, change: OutboxChange)
 /// Asks the workers to delete content that no file refers to any more from the object store.
 pub(crate) fn release_object(state: &mut State<'_>, key: String) -> Result<(), TableError> {
     append(state, None, "object.released", vec![("key", key)])
+}
+
+/// Asks the workers to compare a project's trash in all shards with its bound.
+pub(crate) fn report_trash_growth(state: &mut State<'_>, project: &ProjectId) -> Result<(), TableError> {
+    let header = OutboxHeader::load(&state.overlay, &state.keys)?;
+    if header.is_followed && header.pending() < MAX_OUTBOX_EVENTS {
+        append(state, None, "trash.grown", vec![("project", project.to_string())])?;
+    }
+    Ok(())
 }
 
 /// Passes a value on to the workers if it is put under [`SUBMISSION_KEY`] in a system room.
@@ -100,6 +112,9 @@ impl OutboxChange {
             Self::RoomCreated => ("room.created", Vec::new()),
             Self::RoomUpdated => ("room.updated", Vec::new()),
             Self::RoomDeleted => ("room.deleted", Vec::new()),
+            Self::RoomTrashed => ("room.deleted", vec![("trash", "true".to_owned())]),
+            Self::RoomRestored => ("room.restored", Vec::new()),
+            Self::RoomPurged => ("room.purged", Vec::new()),
             Self::FileWritten { path, size } => ("file.written", vec![("path", path), ("size", size.to_string())]),
             Self::FileDeleted { path } => ("file.deleted", vec![("path", path)]),
             Self::DeadLettered { queue, item, reason, to_queue, to_item } => {

@@ -254,6 +254,9 @@ pub enum Refusal {
     /// An imported record contradicts an earlier one, or has a number that no room can have reached.
     ArchiveInconsistent,
     EtagMismatch,
+    /// The room is locked against its deletion.
+    RoomLocked,
+    TrashEntryNotFound,
     QueueNotFound,
     QueueExists,
     QueueLimit,
@@ -359,6 +362,8 @@ pub enum Effect {
     Changed(Change),
     /// The document was deleted. This replica must remove the document's stored updates and compacted state.
     DocumentDropped { room: RoomUid, document: DocumentNumber },
+    /// A document with content has come back from the trash to this path.
+    DocumentRestored { room: RoomUid, path: DocumentPath },
     /// A document version was deleted. This replica must remove the document data that only that version needed.
     VersionDeleted { room: RoomUid, document: DocumentNumber },
     /// A new stream took over the session, so the session's older streams must end.

@@ -95,7 +95,12 @@ impl Export {
         }
         let id = self.trash_id.parse::<TrashId>().map_err(|error| fields::invalid("source_trash_id", error.rule))?;
         let revision = id.revision().0;
-        let request = v1::ReadTrashRecordsRequest { parent: self.room.clone(), first_revision: revision, last_revision: revision, page_size: 0 };
+        let request = v1::ReadTrashRecordsRequest {
+            parent: self.room.clone(),
+            first_revision: revision,
+            last_revision: revision,
+            page_size: 0,
+        };
         let is_room = |entry: &v1::TrashEntry| entry.kind() == v1::TrashKind::Room && entry.id == self.trash_id;
         let mut records = self.system.call_with_retries(request).await?.records.into_iter();
         let missing = || refusal(ApiError::new(ErrorReason::TrashEntryNotFound, "the trash has no such room"));
@@ -119,7 +124,12 @@ impl Export {
 
     async fn room_records(&self, at: &mut Position) -> Result<Vec<ArchiveRecord>> {
         if let Some(snapshot) = at.tables_snapshot.clone() {
-            let keep = ReadRoomRecordsRequest { parent: tables_room(&at.room_uid), snapshot, keep_only: true, ..Default::default() };
+            let keep = ReadRoomRecordsRequest {
+                parent: tables_room(&at.room_uid),
+                snapshot,
+                keep_only: true,
+                ..Default::default()
+            };
             self.system.call_with_retries(keep).await?;
         }
         let mut records = self.page(&self.room, at.room_snapshot.clone(), at, Stage::Tables).await?;
@@ -139,7 +149,13 @@ impl Export {
 
     /// Reads a page of a snapshot, with the content that lies in an object store.
     async fn page(&self, room: &str, snapshot: String, at: &mut Position, next: Stage) -> Result<Vec<ArchiveRecord>> {
-        let request = ReadRoomRecordsRequest { parent: room.to_owned(), snapshot, page: at.page, keep_only: false, trash_id: self.trash_id_of(room) };
+        let request = ReadRoomRecordsRequest {
+            parent: room.to_owned(),
+            snapshot,
+            page: at.page,
+            keep_only: false,
+            trash_id: self.trash_id_of(room),
+        };
         let page = self.system.call_with_retries(request).await?;
         let mut records = Vec::new();
         for mut record in page.records {

@@ -144,6 +144,7 @@ impl Import {
             self.save(transaction).await?;
         }
         let mut export = Export::new(&self.edge, &self.project, &self.record.public.source)?;
+        export.trash_id.clone_from(&self.record.source_trash_id);
         export.includes_secrets = self.record.has_secrets;
         let mut position = Position::default();
         while !self.record.is_complete {

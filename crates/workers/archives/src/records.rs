@@ -47,6 +47,9 @@ pub struct Record {
     /// The limits that take effect once all files have arrived, because a room may hold more than its limits allow.
     #[prost(message, repeated, tag = "9")]
     pub file_limits: Vec<UpdateFileLimitsRequest>,
+    /// The id of the fork's source in the trash; empty for a room that exists.
+    #[prost(string, tag = "10")]
+    pub source_trash_id: String,
 }
 
 /// An import that this process works on.

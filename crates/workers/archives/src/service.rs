@@ -2,8 +2,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use conclave_auth::PathRights;
+use conclave_auth::{AccessibleRooms, PathRights};
 use conclave_edge::{ServiceContext, Services, Transaction, refusal, to_json};
+use conclave_proto::methods::Call;
 use conclave_proto::resource::RoomPath;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::room_import::State;
@@ -27,6 +28,7 @@ pub fn add_methods(services: &mut Services) {
     services.add(SERVICE, list);
     services.add(SERVICE, delete);
     services.add(SERVICE, projects::send_job);
+    projects::trash::add_methods(services, SERVICE);
 }
 
 async fn export(ctx: ServiceContext, request: v1::ExportRoomRequest) -> Result<v1::ExportRoomResponse> {
@@ -55,8 +57,17 @@ async fn create(ctx: ServiceContext, request: v1::CreateRoomImportRequest) -> Re
     let mut transaction = Transaction::default();
     transaction.send_job(jobs::expiry(ctx.project(), &name, ctx.edge.now_ms()));
     let mut state = State::Receiving;
-    if !request.source.is_empty() {
+    if !request.source_trash_id.is_empty() {
+        ctx.require_level(v1::ListTrashRequest::METHOD.feature_level, "source_trash_id")?;
+        administered_room(&ctx, &request.source)?;
+        need(!matches!(ctx.claims.rooms, AccessibleRooms::One(_)), "a grant for more than this one room")?;
+        let mut export = Export::new(&ctx.edge, ctx.project(), &request.source)?;
+        export.trash_id.clone_from(&request.source_trash_id);
+        export.room_uid().await?;
+    } else if !request.source.is_empty() {
         rooms::get(&ctx.actor(), &administered_room(&ctx, &request.source)?).await?;
+    }
+    if !request.source.is_empty() {
         transaction.send_job(jobs::completion(ctx.project(), &name));
         state = State::Running;
     }
@@ -70,7 +81,14 @@ async fn create(ctx: ServiceContext, request: v1::CreateRoomImportRequest) -> Re
         update_time: now,
         ..Default::default()
     };
-    let record = Record { public, room, staging, has_secrets: has_secrets(&ctx), ..Default::default() };
+    let record = Record {
+        public,
+        room,
+        staging,
+        has_secrets: has_secrets(&ctx),
+        source_trash_id: request.source_trash_id,
+        ..Default::default()
+    };
     records::open(&ctx.edge, ctx.project()).create(&record.public.name, &record, transaction).await?;
     Ok(v1::CreateRoomImportResponse { room_import: Some(record.public) })
 }

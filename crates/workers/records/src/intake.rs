@@ -54,7 +54,9 @@ impl Intake<'_> {
                 (Err(_), Write::FinishUpload(finish)) => drop(
                     self.room.call(DeleteUploadRequest { name, upload: finish.upload, ..Default::default() }).await,
                 ),
-                (Ok(false), _) => drop(self.room.call(DeleteFileRequest { name, ..Default::default() }).await),
+                (Ok(false), _) => {
+                    drop(self.room.call(DeleteFileRequest { name, purge: true, ..Default::default() }).await)
+                }
                 _ => {}
             }
         }

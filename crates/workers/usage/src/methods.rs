@@ -23,7 +23,7 @@ pub fn releases(method: &Method) -> bool {
 }
 
 pub fn creates_room(method: &Method) -> bool {
-    matches!(method.name, "CreateRoom" | "CreateRoomImport")
+    matches!(method.name, "CreateRoom" | "CreateRoomImport" | "UndeleteRoom")
 }
 
 /// True if the call may add to the stored bytes. A malformed request adds nothing, because its handler refuses it.
@@ -40,6 +40,7 @@ pub fn adds_data(method: &Method, request: &[u8]) -> bool {
             | Write::PostMessage(_)
             | Write::AppendToStream(_)
             | Write::UpdateJob(_)
+            | Write::EditBlocks(_)
             | Write::PutFile(_) => true,
             Write::DeleteEntry(_)
             | Write::AckDeliveries(_)
@@ -47,6 +48,8 @@ pub fn adds_data(method: &Method, request: &[u8]) -> bool {
             | Write::FinishUpload(_)
             | Write::MoveFile(_)
             | Write::CloseStream(_)
+            | Write::AddToTrash(_)
+            | Write::TakeFromTrash(_)
             | Write::DeleteFile(_) => false,
         }),
         "ExecuteSql" => ExecuteSqlRequest::decode(request)

@@ -7,10 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_auth::meter::Admission;
+use conclave_client::ClientError;
+use conclave_proto::status::ApiError;
 use tokio::time::Instant;
 
+use crate::ledger::Ledger;
 use crate::project::Project;
-use crate::quotas::{Limit, PROJECT};
+use crate::quotas::{Field, Limit, PROJECT, subjects};
 use crate::sizes::Sizes;
 
 /// Age at which a measurement is renewed, if writes arrive and measuring is quick.
@@ -61,16 +64,35 @@ impl Space {
     }
 
     fn used(&self, limit: &Limit<'_>) -> u64 {
-        match limit.subject.name.as_str() {
-            PROJECT => self.sizes.stored_bytes,
-            room => self.sizes.rooms.get(room).map_or(0, |room| room.stored_bytes),
-        }
+        used(&self.sizes, limit)
     }
 
     /// Allows 5% of the limit between measurements, or else each write just below the limit would need one.
     fn may_be_full(&self, limit: &Limit<'_>) -> bool {
         let allowed = limit.value.saturating_sub(self.used(limit)).max(limit.value / 20);
         self.added.get(&limit.subject.key).is_some_and(|added| *added >= allowed)
+    }
+}
+
+impl Ledger {
+    /// Measures how many bytes the quotas still allow in a room, and returns them with the error beyond them. Returns
+    /// `None` if no quota limits the room's bytes.
+    pub async fn space_left(&self, project: &str, room: &str) -> Result<Option<(u64, ApiError)>, ClientError> {
+        let (subjects, project) = (subjects(project, room, ""), self.project(project));
+        let limits = project.state.lock().quotas.limits(&subjects, Field::StoredBytes);
+        if limits.is_empty() {
+            return Ok(None);
+        }
+        let sizes = project.measure().await?;
+        let left = limits.into_iter().map(|limit| (limit.value.saturating_sub(used(&sizes, &limit)), limit.reached()));
+        Ok(left.min_by_key(|(bytes, _)| *bytes))
+    }
+}
+
+fn used(sizes: &Sizes, limit: &Limit<'_>) -> u64 {
+    match limit.subject.name.as_str() {
+        PROJECT => sizes.stored_bytes,
+        room => sizes.rooms.get(room).map_or(0, |room| room.stored_bytes),
     }
 }
 

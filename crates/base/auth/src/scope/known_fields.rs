@@ -24,6 +24,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("calls", &["call", "serve"]),
     ("secrets", &["paths", "request_oauth_token"]),
     ("keys", &[]),
+    ("purge", &[]),
     ("usage", &[]),
     ("llm", &["models"]),
     ("livekit", &["breakout_rooms"]),

@@ -35,6 +35,8 @@ pub(super) struct ScopeSectionsAddedLater {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     keys: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    purge: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
     mesh: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     mesh_watch: Option<Value>,
@@ -121,6 +123,7 @@ impl ScopeSectionsAddedLater {
             calls,
             secrets,
             keys: is_granted(&self.keys),
+            purge: is_granted(&self.purge),
             usage: is_granted(&self.usage),
             mesh: is_granted(&self.mesh),
             mesh_watch: is_granted(&self.mesh_watch),
@@ -152,6 +155,7 @@ impl ScopeSectionsAddedLater {
             keys: rights.keys.then(|| json!({})),
             mesh: rights.mesh.then(|| json!({})),
             mesh_watch: rights.mesh_watch.then(|| json!({})),
+            purge: rights.purge.then(|| json!({})),
             usage: rights.usage.then(|| json!({})),
             storage: None,
             agents: None,

@@ -132,7 +132,7 @@ fn single_operation(random: &mut Random, room: RoomUid) -> Operation {
             expected_etag: random.true_once_in_n_times(2).then_some(300),
         }),
         3 => random_state_entry_operation(random, room),
-        _ => Operation::DeleteRoom(DeleteRoom { room, expected_etag: None, tokens_end: None }),
+        _ => Operation::DeleteRoom(DeleteRoom::erasing(room)),
     }
 }
 

@@ -69,6 +69,15 @@ async fn story(cluster: &TestCluster) -> Result<()> {
     cluster.must("POST rooms/copy/imports", json!({"source": "rooms/lab"})).await?;
     expect(cluster, "rooms/copy/files/a", "", json!("content")).await?;
 
+    cluster.limit_trash(4 << 10).await?;
+    for number in 0..8 {
+        cluster.add_room(&format!("brief-{number}")).await?;
+        cluster.must(&format!("DELETE rooms/brief-{number}"), Value::Null).await?;
+    }
+    expect(cluster, "rooms/-/trash", "/entries/4", Value::Null).await?;
+    expect(cluster, "rooms/-/trash", "/entries/3/room", json!("rooms/brief-4")).await?;
+    cluster.limit_trash(1 << 30).await?;
+
     advance(HOUR + MINUTE).await;
     expect(cluster, "rooms/lab/schedules/a", "/schedule/settings/paused", json!(true)).await?;
     advance(HOUR).await;
@@ -76,15 +85,24 @@ async fn story(cluster: &TestCluster) -> Result<()> {
     expect(cluster, "rooms/lab/schedules/a", "/schedule/lastRun/number", json!("1")).await?;
     assert_eq!(cluster.get("rooms/lab/queues/ticks/items").await?["items"].as_array().map(Vec::len), Some(1));
 
-    cluster.add_project("leaver").await?;
-    assert_eq!(cluster.ask(&cluster.owner_token("leaver")?, "POST rooms/lab", Value::Null).await?.0, 200);
-    cluster.must("DELETE projects/leaver", Value::Null).await?;
+    cluster.add_project("shop").await?;
+    cluster.in_shop("POST rooms/lab", Value::Null).await?;
+    cluster.in_shop("POST rooms/lab/mailboxes", json!({"address": "b@example.test", "queue": "mail"})).await?;
+    cluster.must("DELETE projects/shop", Value::Null).await?;
+    cluster.wait_for_trash(&["STATE_KEPT"]).await?;
+    cluster.must("POST projects/shop:restore", json!({})).await?;
+    until("the mailbox", async || cluster.in_shop("GET rooms/lab/mailboxes/b@example.test", Value::Null).await).await?;
+    cluster.in_shop("DELETE rooms/lab", Value::Null).await?;
+    cluster.in_shop("PATCH projects/shop", json!({"settings": {"trashPeriod": "864000s"}})).await?;
+    cluster.must("DELETE projects/shop", Value::Null).await?;
     cluster.must("DELETE rooms/lab", Value::Null).await?;
     expect(cluster, "projects", "/projects/1", Value::Null).await?;
     advance(8 * DAY).await;
     for list in ["schedules", "webhooks", "incomingWebhooks", "mailboxes", "routes", "services"] {
         expect(cluster, &format!("rooms/lab/{list}"), &format!("/{list}"), json!([])).await?;
     }
+    advance(3 * DAY).await;
+    cluster.wait_for_trash(&[]).await?;
     expect(cluster, "rooms/copy/files/a", "", json!("content")).await
 }
 
@@ -118,7 +136,8 @@ async fn tell(disturbance: Option<Acknowledged>) -> Result<BTreeSet<&'static str
 
 #[tokio::test]
 async fn story_runs_every_kind_of_job() -> Result<()> {
-    assert_eq!(tell(None).await?, BTreeSet::new());
+    // Only a cluster below feature level 5 deletes a project without the trash.
+    assert_eq!(tell(None).await?, BTreeSet::from(["delete-project"]));
     Ok(())
 }
 

@@ -156,6 +156,18 @@ pub const EDGES: [(&str, &[&str]); 55] = [
         ],
     ),
     (
+        "conclave-trash",
+        &[
+            "conclave-auth",
+            "conclave-client",
+            "conclave-edge",
+            "conclave-proto",
+            "conclave-records",
+            "conclave-types",
+            "conclave-worker",
+        ],
+    ),
+    (
         "conclave-mail",
         &[
             "conclave-auth",
@@ -171,7 +183,15 @@ pub const EDGES: [(&str, &[&str]); 55] = [
     ),
     (
         "conclave-table-server",
-        &["conclave-auth", "conclave-client", "conclave-edge", "conclave-proto", "conclave-types", "conclave-worker"],
+        &[
+            "conclave-auth",
+            "conclave-client",
+            "conclave-edge",
+            "conclave-proto",
+            "conclave-records",
+            "conclave-types",
+            "conclave-worker",
+        ],
     ),
     ("conclave-tables", &["conclave-auth", "conclave-proto", "conclave-types"]),
     ("conclave-mesh-cli", &["conclave-outgoing", "conclave-types"]),
@@ -360,6 +380,7 @@ pub const EDGES: [(&str, &[&str]); 55] = [
             "conclave-table-server",
             "conclave-worker",
             "conclave-runs",
+            "conclave-trash",
             "conclave-schedules",
             "conclave-webhooks",
             "conclave-mail",

@@ -35,14 +35,14 @@ pub struct CreateToken {
     /// Project that the token gives access to; with an API key, defaults to the project of that key
     #[arg(long, default_value = "default", default_value_if("api_key", ArgPredicate::IsPresent, None))]
     pub project: Option<ProjectId>,
-    /// Restrict the token to this room, or to a prefix followed by *; defaults to all rooms of the project
-    #[arg(long)]
+    /// Restrict the token to this room, or to a pattern such as `chat-*` or `Org:42/*`; defaults to all rooms
+    #[arg(long, value_parser = super::room_prefix::pattern)]
     pub room: Option<conclave_auth::AccessibleRooms>,
     /// Role of the participant: user, agent or tool
     #[arg(long, default_value_t)]
     pub role: Role,
     /// Scope to grant, such as `queues.send`, `sync=notes/*` or `state.read=config/*`; may be repeated; defaults to
-    /// `admin`, which includes every scope except `secrets`, `keys` and `usage`
+    /// `admin`, which includes every scope except `secrets`, `keys`, `purge` and `usage`
     #[arg(long = "scope")]
     pub scopes: Vec<String>,
     /// Lifetime of the token

@@ -22,7 +22,7 @@ use futures::{FutureExt, StreamExt};
 use http::HeaderMap;
 use parking_lot::Mutex;
 use prost::Message;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use super::Authority;
@@ -102,10 +102,10 @@ impl RoomKeysInUse {
 }
 
 /// Cache of the room keys that are known not to exist any more. Key numbers are never reused, so only a restore
-/// outdates an entry. A revoked key still has a valid signature, so without this cache its holder could flood a host
-/// with key lookups.
+/// outdates the entry of a revoked key. Any other entry has an end, because its room may come back from the trash. Such
+/// keys still have a valid signature, so without this cache their holders could flood a host with key lookups.
 #[derive(Default)]
-pub(super) struct NonexistentRoomKeyCache(Mutex<BTreeSet<RoomKeyId>>);
+pub(super) struct NonexistentRoomKeyCache(Mutex<BTreeMap<RoomKeyId, Option<Instant>>>);
 
 impl NonexistentRoomKeyCache {
     pub fn clear(&self) {
@@ -120,7 +120,7 @@ impl NonexistentRoomKeyCache {
         table: &ClusterTable,
         id: RoomKeyId,
     ) -> Result<RoomKeyGrant, ApiError> {
-        if self.0.lock().contains(&id) {
+        if self.0.lock().get(&id).is_some_and(|end| end.is_none_or(|end| Instant::now() < end)) {
             return Ok(RoomKeyGrant::default());
         }
         let grant = look_up(authority, table, &[id]).await?.pop().ok_or_else(ApiError::no_leader)?;
@@ -129,7 +129,7 @@ impl NonexistentRoomKeyCache {
             if gone.len() >= MAX_GONE_KEYS {
                 gone.clear();
             }
-            gone.insert(id);
+            gone.insert(id, (!grant.has_ended_its_made).then(|| Instant::now() + POLL_INTERVAL));
         }
         Ok(grant)
     }

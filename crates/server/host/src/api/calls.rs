@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use conclave_admission::Answer;
 use conclave_auth::Claims;
 use conclave_proto::envelope::MARKS_HEADER;
@@ -48,11 +49,14 @@ pub trait Unary: Call {
 impl<R: Handler> Unary for R {
     async fn serve(self, serving: &Serving, claims: Arc<Claims>) -> Result<R::Response, Fault> {
         let (room_name, target) = handler::resolve(&claims, &self)?;
-        let ctx = Context::locate(serving, claims, room_name).await?;
-        let request_id = self.request_id().to_owned();
+        let ctx = match self.trashed_room() {
+            "" => Context::locate(serving, claims, room_name).await?,
+            id => Box::pin(super::trash::locate(serving, claims, room_name, id)).await?,
+        };
+        let request_id = fields::request_id(self.request_id());
         match handler::admit(&ctx, self, target).await? {
             Admitted::Write(operation, reply) => {
-                let outcome = propose(&ctx.shard, &ctx.leading, &ctx.claims, &request_id, operation).await?;
+                let outcome = propose_with_id(&ctx.shard, &ctx.leading, &ctx.claims, request_id?, operation).await?;
                 reply(&ctx, outcome)
             }
             Admitted::Read(work) | Admitted::Receive(work) => work.await,
@@ -121,8 +125,18 @@ pub async fn propose(
     request_id: &str,
     operation: Operation,
 ) -> Result<Outcome, Fault> {
+    propose_with_id(shard, leading, claims, fields::request_id(request_id)?, operation).await
+}
+
+async fn propose_with_id(
+    shard: &Shard,
+    leading: &LeaderState,
+    claims: &Claims,
+    request_id: Option<Bytes>,
+    operation: Operation,
+) -> Result<Outcome, Fault> {
     let participant = claims.participant.clone();
-    let origin = match fields::request_id(request_id)? {
+    let origin = match request_id {
         Some(request_id) => Origin::Request { project: claims.project.clone(), participant, request_id },
         None => Origin::Call { participant },
     };

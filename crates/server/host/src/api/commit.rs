@@ -6,7 +6,9 @@
 //! not yet applied.
 
 mod conditions;
+mod edits;
 mod errors;
+mod held;
 mod limits;
 mod updates;
 mod writes;
@@ -33,7 +35,7 @@ impl Handler for v1::CommitRequest {
         limits::check(&self)?;
         let digest = if self.request_id.is_empty() { Bytes::new() } else { digest(&self) };
         let mut commit = Commit { room: ctx.room, digest, conditions: Vec::new(), writes: Vec::new() };
-        let (mut parts, mut unchecked_updates) = (Parts::default(), Vec::new());
+        let (mut parts, mut unchecked_updates, mut edits) = (Parts::default(), Vec::new(), Vec::new());
         for (index, condition) in self.conditions.into_iter().enumerate() {
             let name = ConditionOrWritePath::of_condition(index, &condition);
             let condition = conditions::admit(ctx, condition).await.map_err(|fault| name.locate(fault))?;
@@ -47,13 +49,16 @@ impl Handler for v1::CommitRequest {
             match admitted {
                 writes::AdmittedWrite::Operation(operation) => commit.writes.push(*operation),
                 writes::AdmittedWrite::Update(update) => unchecked_updates.push((name, update)),
+                writes::AdmittedWrite::Edit(edit) => edits.push((name, *edit)),
             }
         }
+        let turns = edits::prepare(ctx, &self.request_id, edits, &mut unchecked_updates).await?;
         let updates = updates::admit(ctx, &self.request_id, &mut commit, unchecked_updates).await?;
         write(commit, move |ctx, outcome| match outcome {
             Outcome::Committed(committed) => {
                 updates.into_iter().for_each(InFlightUpdate::record_as_applied);
-                Ok(response(committed))
+                turns.settle();
+                Ok(response(ctx, committed))
             }
             Outcome::CommitRefused { part, refusal } => Err(parts.error_for_refusal(ctx, part, refusal)),
             other => Err(Self::fault(other)),
@@ -83,15 +88,19 @@ fn resolve<T: Target>(ctx: &Context, name: &str, field: &str) -> Result<T, Fault
     Ok(target)
 }
 
-fn response(Committed { first_revision, revision, results }: Committed) -> v1::CommitResponse {
-    let results = results.into_iter().map(write_result).collect();
+fn response(ctx: &Context, Committed { first_revision, revision, results }: Committed) -> v1::CommitResponse {
+    let results = results.into_iter().map(|outcome| write_result(ctx, outcome)).collect();
     v1::CommitResponse { first_revision: first_revision.0, revision: revision.0, results }
 }
 
-fn write_result(outcome: Outcome) -> v1::WriteResult {
+fn write_result(ctx: &Context, outcome: Outcome) -> v1::WriteResult {
     let at = |revision: conclave_types::Revision| v1::WriteResult { revision: revision.0, ..Default::default() };
     match outcome {
         Outcome::EntryAdded { revision, sum, .. } => v1::WriteResult { sum: Some(sum), ..at(revision) },
+        Outcome::FileDeleted { revision, deleted: true } => {
+            let trash_id = super::trash::id_of_deletion(&ctx.shard, ctx.room, revision);
+            v1::WriteResult { deleted: Some(true), trash_id, ..at(revision) }
+        }
         Outcome::EntryDeleted { revision, deleted, .. } | Outcome::FileDeleted { revision, deleted } => {
             v1::WriteResult { deleted: Some(deleted), ..at(revision) }
         }

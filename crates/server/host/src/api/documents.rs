@@ -14,6 +14,7 @@ use crate::documents::{self, ChangeRequest, Prepared, PushRequest, edits, versio
 use crate::events::feed::Subject;
 use crate::faults::Fault;
 use crate::scope;
+use crate::shard::broken;
 
 impl StreamHandler for v1::OpenDocumentRequest {
     type Target = DocumentPath;
@@ -57,8 +58,8 @@ impl Handler for v1::EditTextRequest {
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
         let change = edits::text_change(self.root, self.edits)?;
-        prepare_server_side_edit::<Self>(ctx, path, self.create, change, |revision| v1::EditTextResponse { revision })
-            .await
+        let changing = change_request(ctx, path, self.create, self.request_id, change);
+        prepare_server_side_edit::<Self>(ctx, changing, |revision| v1::EditTextResponse { revision }).await
     }
 }
 
@@ -67,25 +68,46 @@ impl Handler for v1::PatchDocumentRequest {
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
         let change = edits::parse_json_patch(&self.patch)?;
-        prepare_server_side_edit::<Self>(ctx, path, self.create, change, |revision| v1::PatchDocumentResponse {
-            revision,
-        })
-        .await
+        let changing = change_request(ctx, path, self.create, self.request_id, change);
+        prepare_server_side_edit::<Self>(ctx, changing, |revision| v1::PatchDocumentResponse { revision }).await
     }
+}
+
+impl Handler for v1::EditBlocksRequest {
+    type Target = DocumentPath;
+
+    async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
+        let changing = change_request(ctx, path, self.create, self.request_id.clone(), edits::block_change(self)?);
+        prepare_server_side_edit::<Self>(ctx, changing, |revision| v1::EditBlocksResponse { revision }).await
+    }
+}
+
+impl Handler for v1::ReadBlocksRequest {
+    type Target = DocumentPath;
+
+    async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
+        read(ctx, |ctx| async move { documents::read_blocks(&ctx.shard, ctx.room, path, self).await })
+    }
+}
+
+fn change_request(
+    ctx: &Context,
+    path: DocumentPath,
+    create: Option<bool>,
+    request_id: String,
+    change: Change,
+) -> ChangeRequest {
+    ChangeRequest { room: ctx.room, path, create: create.unwrap_or(true), request_id, change }
 }
 
 /// Validates a document edit from a client that has no CRDT library, and builds the operation to propose. `response`
 /// builds the method's response from the revision after the edit.
 async fn prepare_server_side_edit<R: Handler>(
     ctx: &Context,
-    path: DocumentPath,
-    create: Option<bool>,
-    change: Change,
+    changing: ChangeRequest,
     response: fn(u64) -> R::Response,
 ) -> Admission<R> {
-    let author = ctx.claims.participant.clone();
-    let changing = ChangeRequest { room: ctx.room, path, create: create.unwrap_or(true), author, change };
-    match documents::prepare(&ctx.shard, &ctx.leading, changing).await? {
+    match documents::prepare(&ctx.shard, &ctx.leading, &ctx.claims, changing).await? {
         Prepared::Same(revision) => Ok(Admitted::Done(response(revision))),
         Prepared::Propose(changed) => write(changed.operation.clone(), move |_, outcome| match outcome {
             Outcome::Pushed { revision } => {
@@ -181,8 +203,18 @@ impl Handler for v1::DeleteDocumentRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        write(DeleteDocument { room: ctx.room, path }, |_, outcome| match outcome {
-            Outcome::DocumentDeleted { revision } => Ok(v1::DeleteDocumentResponse { revision: revision.0 }),
+        let mut trash = super::trash::terms(ctx, self.purge)?;
+        if let Some(terms) = &mut trash {
+            let (tables, shard) = (ctx.shard.snapshot_tables(), ctx.shard.id());
+            let found = conclave_room::read::document(&tables, shard, ctx.room, &path).map_err(broken)?;
+            let size = found.map(|found| conclave_room::read::document_size(&tables, shard, ctx.room, &found));
+            terms.size_bytes = size.transpose().map_err(broken)?.unwrap_or_default();
+        }
+        write(DeleteDocument { room: ctx.room, path, trash }, |ctx, outcome| match outcome {
+            Outcome::DocumentDeleted { revision } => {
+                let trash_id = super::trash::id_of_deletion(&ctx.shard, ctx.room, revision);
+                Ok(v1::DeleteDocumentResponse { revision: revision.0, trash_id })
+            }
             other => Err(Self::fault(other)),
         })
     }

@@ -9,6 +9,7 @@ use conclave_types::{FilePath, NameError};
 use super::context::Context;
 use super::handler::{Admission, Handler, Opening, StreamHandler, read, write};
 use super::target::Room;
+use super::trash;
 use crate::events::feed::Subject;
 use crate::faults::Fault;
 use crate::files::{download, reads, requests, share};
@@ -74,9 +75,16 @@ impl Handler for v1::DeleteFileRequest {
     type Target = FilePath;
 
     async fn admit(self, ctx: &Context, path: FilePath) -> Admission<Self> {
-        let operation = DeleteFile { write: file_write(ctx, &path, self.condition)? };
-        write(operation, |_, outcome| match outcome {
-            Outcome::FileDeleted { revision, deleted } => Ok(v1::DeleteFileResponse { revision: revision.0, deleted }),
+        let operation = DeleteFile {
+            write: file_write(ctx, &path, self.condition)?,
+            trash: trash::terms_of_file(ctx, &path, self.purge)?,
+        };
+        write(operation, |ctx, outcome| match outcome {
+            Outcome::FileDeleted { revision, deleted } => {
+                let trash_id =
+                    if deleted { trash::id_of_deletion(&ctx.shard, ctx.room, revision) } else { String::new() };
+                Ok(v1::DeleteFileResponse { revision: revision.0, deleted, trash_id })
+            }
             other => Err(Self::fault(other)),
         })
     }
@@ -95,6 +103,10 @@ impl Handler for v1::GetFileRequest {
 
 impl Handler for v1::ReadFileRequest {
     type Target = FilePath;
+
+    fn trashed_room(&self) -> &str {
+        &self.trash_id
+    }
 
     async fn admit(self, ctx: &Context, path: FilePath) -> Admission<Self> {
         read(ctx, |ctx| async move { download::read_file(ctx.room_on_leader(), &path, self).await })

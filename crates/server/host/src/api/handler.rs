@@ -30,6 +30,11 @@ pub trait Handler: Call {
     /// future through [`read`].
     fn admit(self, ctx: &Context, target: Self::Target) -> impl Future<Output = Admission<Self>> + Send;
 
+    /// Returns the id of the room in the trash that the request reads; empty for the room that has the name now.
+    fn trashed_room(&self) -> &str {
+        ""
+    }
+
     /// Returns the error for an unexpected outcome. Either the state machine refused the operation, or there is a bug.
     fn fault(outcome: Outcome) -> Fault {
         fault_for_outcome(&Self::METHOD, outcome)

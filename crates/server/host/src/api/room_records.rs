@@ -45,12 +45,19 @@ const MAX_CONSUMER_BYTES: usize = 1 << 10;
 impl Handler for v1::ReadRoomRecordsRequest {
     type Target = Room;
 
+    fn trashed_room(&self) -> &str {
+        &self.trash_id
+    }
+
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
         read(ctx, |ctx| async move {
-            let v1::ReadRoomRecordsRequest { snapshot, page, keep_only, .. } = self;
+            let v1::ReadRoomRecordsRequest { snapshot, page, keep_only, trash_id, .. } = self;
             let exports = &ctx.leading.exports;
             if snapshot.is_empty() {
-                let (tables, _) = ctx.linearizable_snapshot().await?;
+                let tables = match trash_id.is_empty() {
+                    true => ctx.linearizable_snapshot().await?.0,
+                    false => ctx.shard.snapshot_with_trashed_room(ctx.room)?,
+                };
                 let snapshot = format!("{:x}", u128::from_be_bytes(random()?));
                 exports.add(&ctx.claims.project, ctx.room, &snapshot, Pages::new(tables, ctx.shard.id(), ctx.room))?;
                 return Ok(v1::ReadRoomRecordsResponse { snapshot, records: Vec::new(), more: true });

@@ -6,16 +6,16 @@ use conclave_auth::{AccessibleRooms, Claims};
 use conclave_proto::methods::Call;
 use conclave_proto::page::RoomsPage;
 use conclave_proto::v1;
-use conclave_room::{Outcome, TrashTerms};
 use conclave_room::operation::{CreateRoom, DeleteRoom};
 use conclave_room::read::{size_in_trash, stored_room_deletion};
+use conclave_room::{Outcome, TrashTerms};
 use conclave_types::{RoomUid, TrashId};
 
 use super::calls::{Unary, propose};
 use super::context::Context;
 use super::handler::{self, Admission, Handler, Opening, StreamHandler, read, write};
-use super::{room_lives, trash};
 use super::target::Room;
+use super::{room_lives, trash};
 use crate::events::feed::{Subject, Topics};
 use crate::faults::Fault;
 use crate::serving::Serving;
@@ -113,7 +113,8 @@ impl Unary for v1::DeleteRoomRequest {
 async fn measured_terms(ctx: &Context, purge: bool) -> Result<Option<Box<TrashTerms>>, Fault> {
     let Some(mut terms) = trash::terms(ctx, purge)? else { return Ok(None) };
     let (tables, shard, room) = (ctx.shard.snapshot_tables(), ctx.shard.id(), ctx.room);
-    terms.size_bytes = ctx.shard.workers().request(move || size_in_trash(&tables, shard, room)).await?.map_err(broken)?;
+    terms.size_bytes =
+        ctx.shard.workers().request(move || size_in_trash(&tables, shard, room)).await?.map_err(broken)?;
     Ok(Some(terms))
 }
 

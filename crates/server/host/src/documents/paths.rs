@@ -54,6 +54,7 @@ impl Documents {
                 Effect::Changed(Change { room, kind: ChangeKind::DocumentDeleted { path, .. }, .. }) => {
                     self.forget(*room, path);
                 }
+                Effect::DocumentRestored { room, path } => self.forget(*room, path),
                 Effect::RoomDeleted { room } => self.forget_room(*room),
                 _ => {}
             }

@@ -281,7 +281,12 @@ impl Hub {
     /// may serve all listeners of a stream.
     pub fn join(&self, room: RoomUid, channel: Channel, listener: Listener, wake: Arc<Notify>) -> ListenerHandle {
         let mut channels = self.channels.write();
-        let state = channels.entry((room, channel)).or_insert_with(|| ChannelState::new(channel)).clone();
+        let state = channels.entry((room, channel)).or_insert_with(|| ChannelState::new(channel));
+        // The room has come back from the trash before its earlier listeners have left.
+        if state.ended.load(Ordering::Acquire) {
+            *state = ChannelState::new(channel);
+        }
+        let state = state.clone();
         let mut members = state.members.write();
         let position = state.ring.lock().end().into();
         let member = Member { listener, wake, pending: false.into(), position, dropped: 0.into() };
@@ -477,8 +482,9 @@ impl Drop for ListenerHandle {
         let mut channels = self.channels.write();
         let mut members = self.state.members.write();
         members.retain(|member| !Arc::ptr_eq(member, &self.member));
-        if members.is_empty() {
-            channels.remove(&(self.room, self.channel));
+        let key = (self.room, self.channel);
+        if members.is_empty() && channels.get(&key).is_some_and(|present| Arc::ptr_eq(present, &self.state)) {
+            channels.remove(&key);
         }
     }
 }

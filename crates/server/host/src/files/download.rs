@@ -27,7 +27,10 @@ pub async fn read_file(
     requests::check_size("length", MAX_READ_BYTES as usize, request.length as usize)?;
     let length = if request.length == 0 { DEFAULT_READ_BYTES } else { request.length };
     at.shard.wait_for_read_consistency(request.consistency).await?;
-    let tables = at.shard.snapshot_tables();
+    let tables = match request.trash_id.is_empty() {
+        true => at.shard.snapshot_tables(),
+        false => at.shard.snapshot_with_trashed_room(at.room)?,
+    };
     let FileVersion { file, needs_keeping } = find_version(at, &tables, path, &request.etag)?;
     if needs_keeping {
         let operation = KeepFileVersion { room: at.room, id: file.content.id }.into();

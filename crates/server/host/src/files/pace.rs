@@ -150,11 +150,7 @@ mod tests {
     async fn window_shrinks_to_one_part_while_the_shard_has_other_writes() {
         let pace = UploadPace::default();
         assert_eq!(parts_in_flight(&pace).await, 4);
-        let other = DeleteRoom {
-            room: RoomUid { slot: Slot(1), number: RoomNumber(1) },
-            expected_etag: None,
-            tokens_end: None,
-        };
+        let other = DeleteRoom::erasing(RoomUid { slot: Slot(1), number: RoomNumber(1) });
         pace.observe(&[Command { origin: Origin::Host, operation: other.into() }]);
         assert_eq!(parts_in_flight(&pace).await, 1);
         assert_eq!(parts_in_flight(&pace).await, 4);

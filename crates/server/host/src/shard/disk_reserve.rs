@@ -10,6 +10,10 @@ use conclave_room::{Configure, Operation, TableError};
 use super::{Shard, broken};
 use crate::faults::Fault;
 
+/// Size and time to live up to which an entry of Conclave's own can be a lease.
+const MAX_LEASE_BYTES: usize = 32;
+const MAX_LEASE_MS: u64 = 60 * 60 * 1_000;
+
 impl Shard {
     /// Sets disk space aside for an operation, or fails with `DISK_FULL`. `was_applied` tells whether the operation is
     /// a retry of one that has taken effect. Such a retry adds nothing, and must get its first result.
@@ -19,7 +23,7 @@ impl Shard {
         operation: &Operation,
         was_applied: impl FnOnce() -> Result<bool, TableError>,
     ) -> Result<Option<DiskClaim>, Fault> {
-        if !adds_data(operation) {
+        if !adds_data(operation) || (claims.rooms == AccessibleRooms::System && serves_deletions(operation)) {
             return Ok(None);
         }
         let claim = || self.group.claim_disk_space(operation.payload_bytes()).map_err(disk_full);
@@ -51,6 +55,19 @@ fn continues_job(operation: &Operation) -> bool {
         Operation::BeginJobWait(_) | Operation::SpawnJob(_) => true,
         Operation::AppendToStream(append) => append.writer.is_some(),
         Operation::Commit(commit) => commit.writes.iter().any(continues_job),
+        _ => false,
+    }
+}
+
+/// True for the writes without which nobody could delete a database: a table server's lease, its claim of a room, and
+/// the deletion with its receipt.
+fn serves_deletions(operation: &Operation) -> bool {
+    match operation {
+        Operation::PutEntry(put) => {
+            let is_brief = put.ttl_ms.is_some_and(|ttl_ms| ttl_ms <= MAX_LEASE_MS);
+            put.value.len() <= MAX_LEASE_BYTES && (is_brief || put.write.condition.is_some())
+        }
+        Operation::Commit(commit) => commit.writes.iter().any(|write| matches!(write, Operation::AddToTrash(_))),
         _ => false,
     }
 }
@@ -88,8 +105,11 @@ fn adds_data(operation: &Operation) -> bool {
         Operation::PushUpdate(push) => !push.clocks.added.is_empty(),
         Operation::Commit(commit) => commit.writes.iter().any(adds_data),
         Operation::DeleteRoom(_)
+        | Operation::LockRoom(_)
+        | Operation::ChangeTrash(_)
         | Operation::ResumeRoomLife(_)
         | Operation::ForgetRoomLives(_)
+        | Operation::MoveProject(_)
         | Operation::AttachSession(_)
         | Operation::LeaseItems(_)
         | Operation::AckDeliveries(_)
@@ -107,6 +127,8 @@ fn adds_data(operation: &Operation) -> bool {
         | Operation::UpdateStateLimits(_)
         | Operation::FinishUpload(_)
         | Operation::DeleteUpload(_)
+        | Operation::AddToTrash(_)
+        | Operation::TakeFromTrash(_)
         | Operation::DeleteFile(_)
         | Operation::UpdateFileLimits(_)
         | Operation::KeepFileVersion(_)

@@ -25,6 +25,11 @@ impl ClusterFeatureLevel {
         table.borrow().as_ref().map_or(FeatureLevel::FIRST, |table| table.feature_level.min(FeatureLevel::LATEST))
     }
 
+    /// Returns the table from which the level comes.
+    pub fn table(&self) -> Option<std::sync::Arc<conclave_cluster::ClusterTable>> {
+        self.0.as_ref()?.borrow().clone()
+    }
+
     /// Returns the maximum size of a document update. The maximum is lower while the cluster is at feature level 1,
     /// because the commands of that level cannot carry large updates.
     pub fn max_update_bytes(&self) -> usize {

@@ -23,19 +23,14 @@ use conclave_types::{
     RoomUid, Sequence, SessionId, Timestamp,
 };
 
-use super::{DecodeBatchError, Decoded, feature_level_of_schema, rare, room_uid, schema_of, slot, unknown};
+use super::{
+    DecodeBatchError, Decoded, RecentNames, feature_level_of_schema, rare, room_uid, schema_of, slot, unknown,
+};
 use again::PreviousCommands;
 
-pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
-    let mut decoder = Decoder {
-        entry,
-        commands: Vec::with_capacity(EXPECTED_COMMANDS),
-        before: PreviousCommands::default(),
-        participant: None,
-        project: None,
-        queue: None,
-        document: None,
-    };
+pub(super) fn batch(entry: &Bytes, names: &mut RecentNames) -> Decoded<(Stamp, Vec<Command>)> {
+    let mut decoder =
+        Decoder { entry, commands: Vec::with_capacity(EXPECTED_COMMANDS), before: PreviousCommands::default(), names };
     let (mut schema, mut time) = (0, Timestamp(0));
     for field in Fields::of(entry) {
         match field? {
@@ -53,11 +48,10 @@ pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
     Ok((Stamp { time, level }, decoder.commands))
 }
 
-/// Initial capacity of the list of decoded commands.
-const EXPECTED_COMMANDS: usize = 16;
+/// Initial capacity of the list of decoded commands. Over many rooms, a section rarely has more.
+const EXPECTED_COMMANDS: usize = 4;
 
-/// Decoder for the commands of one log entry. Most commands repeat the same few names, such as a queue name. The
-/// decoder caches the last name of each kind, to avoid parsing a repeated name again.
+/// Decoder for the commands of one log entry.
 struct Decoder<'a> {
     entry: &'a Bytes,
     /// Commands decoded so far.
@@ -65,10 +59,7 @@ struct Decoder<'a> {
     /// Indexes into `commands`. They identify the earlier commands from which a later command may take the fields that
     /// its encoding omits.
     before: PreviousCommands,
-    participant: Option<ParticipantName>,
-    project: Option<ProjectId>,
-    queue: Option<QueueName>,
-    document: Option<DocumentPath>,
+    names: &'a mut RecentNames,
 }
 
 impl Decoder<'_> {
@@ -289,19 +280,19 @@ impl Decoder<'_> {
     }
 
     fn participant(&mut self, text: &str) -> Decoded<ParticipantName> {
-        parse_name_or_reuse_previous(&mut self.participant, text, ParticipantName::as_str)
+        parse_name_or_reuse_previous(&mut self.names.participant, text, ParticipantName::as_str)
     }
 
     fn project(&mut self, text: &str) -> Decoded<ProjectId> {
-        parse_name_or_reuse_previous(&mut self.project, text, ProjectId::as_str)
+        parse_name_or_reuse_previous(&mut self.names.project, text, ProjectId::as_str)
     }
 
     fn queue(&mut self, text: &str) -> Decoded<QueueName> {
-        parse_name_or_reuse_previous(&mut self.queue, text, QueueName::as_str)
+        parse_name_or_reuse_previous(&mut self.names.queue, text, QueueName::as_str)
     }
 
     fn document(&mut self, text: &str) -> Decoded<DocumentPath> {
-        parse_name_or_reuse_previous(&mut self.document, text, DocumentPath::as_str)
+        parse_name_or_reuse_previous(&mut self.names.document, text, DocumentPath::as_str)
     }
 }
 
@@ -330,16 +321,22 @@ fn message_retention(body: &[u8]) -> Decoded<MessageRetention> {
 
 fn delete_room(body: &[u8]) -> Decoded<Operation> {
     let (mut room, mut expected_etag, mut tokens_end) = (RoomUidFields::default(), None, None);
+    let (mut trash, mut ignores_lock) = (None, false);
     for field in Fields::of(body) {
         match field? {
             (1, value) => room.slot = value.uint()?,
             (2, value) => room.number = value.uint()?,
             (3, value) => expected_etag = Some(value.uint()?),
             (4, value) => tokens_end = Some(Timestamp(value.uint()?)),
+            (5, value) => {
+                let terms = super::rare::decode_rejecting_unknown_fields("TrashTerms", value.bytes()?)?;
+                trash = Some(Box::new(super::rare::trash::terms_from_message(terms)?));
+            }
+            (6, value) => ignores_lock = value.uint()? != 0,
             (number, _) => return Err(unknown("DeleteRoomOperation", number)),
         }
     }
-    Ok(Operation::DeleteRoom(DeleteRoom { room: room.uid()?, expected_etag, tokens_end }))
+    Ok(Operation::DeleteRoom(DeleteRoom { room: room.uid()?, expected_etag, tokens_end, trash, ignores_lock }))
 }
 
 fn decode_session_receiver(body: &[u8]) -> Decoded<Receiver> {

@@ -107,11 +107,15 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
                 kept.iter().for_each(|kept| retention(out, kept));
             });
         }
-        Operation::DeleteRoom(DeleteRoom { room: uid, expected_etag, tokens_end }) => {
+        Operation::DeleteRoom(DeleteRoom { room: uid, expected_etag, tokens_end, trash, ignores_lock }) => {
             nested(out, 12, expected, |out| {
                 room(out, *uid);
                 encode_optional_uint(out, 3, *expected_etag);
                 encode_optional_uint(out, 4, tokens_end.map(|time| time.0));
+                if let Some(terms) = trash {
+                    prost::encoding::message::encode(5, &super::rare::trash::terms_to_message(terms), out);
+                }
+                flag(out, 6, *ignores_lock);
             })
         }
         Operation::AttachSession(AttachSession { room: uid, session, owner, presented, issued, unacknowledged }) => {

@@ -7,6 +7,7 @@
 mod archive;
 mod entries;
 mod files;
+mod held;
 mod outbox;
 mod output;
 mod pools;
@@ -14,19 +15,20 @@ mod room_keys;
 mod room_lives;
 mod secrets;
 mod timers;
+pub(super) mod trash;
 mod waits;
 
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::wire::{Fields, Malformed};
-use conclave_room::operation::InheritRetries;
 use conclave_room::operation::{
     AddToEntry, AdvanceInTurns, AppendToStream, BeginJobWait, CancelItems, CancelJob, CloseStream, CreateDocument,
     CreateRoomKey, CreateUpload, CreateVersion, DeleteDocument, DeleteEntries, DeleteEntry, DeleteFile, DeleteQueue,
     DeleteSecret, DeleteStream, DeleteUpload, DeleteVersion, FinishUpload, ForgetRoomLives, ImportRecords,
-    KeepFileVersion, MoveFile, MoveItems, ParkJob, PurgeItems, PutEntry, PutFile, PutSecret, RecordStreamEventCommand,
-    RedeemInvite, RedriveItems, RenameDocument, ResumeRoomLife, RevokeRoomKey, SignalJob, SpawnJob, UpdateFileLimits,
-    UpdateJob, UpdateOutbox, UpdateStateLimits, UploadPart,
+    KeepFileVersion, MoveFile, MoveItems, MoveProject, ParkJob, PurgeItems, PutEntry, PutFile, PutSecret,
+    RecordStreamEventCommand, RedeemInvite, RedriveItems, RenameDocument, ResumeRoomLife, RevokeRoomKey, SignalJob,
+    SpawnJob, UpdateFileLimits, UpdateJob, UpdateOutbox, UpdateStateLimits, UploadPart,
 };
+use conclave_room::operation::{AddToTrash, ChangeTrash, InheritRetries, LockRoom, TakeFromTrash};
 use conclave_room::{ConsumerStreamEvent, Operation};
 use conclave_types::Revision;
 use prost::Message;
@@ -113,7 +115,12 @@ rare_operations! {
     120 => ImportRecords,
     121 => ResumeRoomLife,
     122 => ForgetRoomLives,
+    170 => MoveProject,
     140 => InheritRetries,
+    150 => ChangeTrash,
+    151 => LockRoom,
+    152 => AddToTrash,
+    153 => TakeFromTrash,
 }
 
 /// Decodes a message, and refuses it if it has an unknown field at any depth.
@@ -167,11 +174,18 @@ impl Rare for DeleteDocument {
     type Message = wire::DeleteDocumentOperation;
 
     fn to_message(&self) -> Self::Message {
-        Self::Message { slot: self.room.slot.0.into(), room: self.room.number.0, document: self.path.to_string() }
+        let trash = self.trash.as_deref().map(trash::terms_to_message);
+        Self::Message {
+            slot: self.room.slot.0.into(),
+            room: self.room.number.0,
+            document: self.path.to_string(),
+            trash,
+        }
     }
 
     fn from_message(message: Self::Message) -> Decoded<Self> {
-        Ok(DeleteDocument { room: room_uid(message.slot, message.room)?, path: message.document.parse()? })
+        let trash = message.trash.map(trash::terms_from_message).transpose()?.map(Box::new);
+        Ok(DeleteDocument { room: room_uid(message.slot, message.room)?, path: message.document.parse()?, trash })
     }
 }
 

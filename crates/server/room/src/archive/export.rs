@@ -13,6 +13,7 @@ use crate::message::{MessageLogSummary, MessageRecord};
 use crate::read::{self, FilesView, StreamView};
 use crate::room_key::RoomKeyCounts;
 use crate::state::load;
+use crate::trash::held::{held_bytes, held_prefix_len};
 use crate::{
     DocumentContent, Entry, File, FileContent, FilePart, FilesHeader, Home, PartBody, SkippedRevisions, StateHeader,
     TableError, TableReads,
@@ -65,6 +66,7 @@ pub struct Cursor {
     from: Vec<u8>,
     /// Position within the queue, document or file under that key.
     pub(super) position: u64,
+    has_held_prefixes: bool,
 }
 
 /// Some data, and the next position if the key is not finished.
@@ -72,7 +74,7 @@ pub(super) type Step = (Vec<Exported>, Option<u64>);
 
 impl Cursor {
     pub fn new(shard: ShardId, room: RoomUid) -> Cursor {
-        Cursor { keys: Keys::new(shard), room, tag: 0, from: Vec::new(), position: 0 }
+        Cursor { keys: Keys::new(shard), room, tag: 0, from: Vec::new(), position: 0, has_held_prefixes: false }
     }
 
     /// Returns the next data, which may be empty, or `None` at the end.
@@ -85,10 +87,33 @@ impl Cursor {
             self.from.clear();
             return Ok(Some(Vec::new()));
         };
+        if let Some(end) = self.end_of_held_prefix(reads, tag, &key)? {
+            self.from = end;
+            return Ok(Some(Vec::new()));
+        }
         let (exported, position) = self.read(reads, tag, &key, value)?;
         self.from = if position.is_some() { key.to_vec() } else { smallest_greater_key(key.to_vec()) };
         self.position = position.unwrap_or(0);
         Ok(Some(exported))
+    }
+
+    /// If the key is that of an entry or file that the trash holds, returns the end of all keys with its prefix.
+    fn end_of_held_prefix(
+        &mut self,
+        reads: &dyn TableReads,
+        tag: Tag,
+        key: &[u8],
+    ) -> Result<Option<Vec<u8>>, TableError> {
+        if tag == Tag::Header {
+            self.has_held_prefixes = held_bytes(reads, &self.keys, self.room)? > 0;
+        }
+        if !self.has_held_prefixes || !matches!(tag, Tag::Entry | Tag::File) {
+            return Ok(None);
+        }
+        let name = self.keys.split_room_data_key(key)?.1;
+        let len = held_prefix_len(reads, &self.keys, self.room, name)?;
+        // UTF-8 never contains this byte.
+        Ok(len.map(|len| [&key[..key.len() - name.len() + len], &[0xff]].concat()))
     }
 
     /// Decides for every tag how its data reaches an archive. A tag that gets code here also belongs in [`VISITED`].
@@ -128,7 +153,8 @@ impl Cursor {
             Tag::EntryChange | Tag::ChangedEntry | Tag::FileChange => None,
             // Unfinished work of the original's clients, and data that is already deleted.
             Tag::Session | Tag::StoredOutcomes | Tag::Consumer | Tag::Acked | Tag::Upload => None,
-            Tag::DeletedDocumentMarker | Tag::RetiredContent => None,
+            Tag::DeletedDocumentMarker | Tag::RetiredContent | Tag::Trash | Tag::TrashedDocument => None,
+            Tag::HeldBytes | Tag::HeldPrefix => None,
             // Credentials, which are signed for the original's uid.
             Tag::RoomKey | Tag::RoomKeyScopes => None,
         };

@@ -13,9 +13,14 @@ use crate::codec::Record;
 use crate::file::header::{ShardFileBytes, subtract};
 use crate::file::retired::Retired;
 use crate::keys::{Due, Keys, Tag};
+use crate::operation::ChangeTrash;
 use crate::queue::QueueHeader;
 use crate::state::ShardHeader;
-use crate::{Backlog, File, FilesHeader, TableError, TableReads, Upload, Writes};
+use crate::trash::index::TrashTotal;
+use crate::{
+    Backlog, File, FilesHeader, Operation, RoomState, TableError, TableReads, TrashChange, TrashContent, TrashEntry,
+    TrashPosition, Upload, Writes, trash,
+};
 
 /// Removes the names and timers of rooms whose [own keys](super::own_ranges) are deleted.
 pub fn forget_rooms(reads: &dyn TableReads, shard: ShardId, lost: &BTreeSet<RoomUid>) -> Result<Writes, TableError> {
@@ -35,13 +40,71 @@ pub fn forget_rooms(reads: &dyn TableReads, shard: ShardId, lost: &BTreeSet<Room
             Due::Purge(room) | Due::Trim(room) | Due::Entries(room) => room,
             Due::Job(room, _) | Due::Stream(room, _) | Due::Pieces(room, ..) | Due::Abandoned(room, ..) => room,
             Due::Wait(room, ..) | Due::FollowUp(room, _) => room,
-            Due::Request(_) | Due::Former(_) => continue,
+            Due::Trash(room, _) | Due::NoteDocuments(room, _) | Due::EraseHeld(room, _) => room,
+            Due::Request(_) | Due::Former(_) | Due::TrimTrash(_) => continue,
         };
         if lost.contains(&room) {
             writes.push((key.into(), None));
         }
     }
+    forget_trash(reads, &keys, lost, &mut writes)?;
     Ok(writes)
+}
+
+/// Removes the lost rooms from the indexes of the trash, and counts the remaining entries.
+fn forget_trash(
+    reads: &dyn TableReads,
+    keys: &Keys,
+    lost: &BTreeSet<RoomUid>,
+    writes: &mut Writes,
+) -> Result<(), TableError> {
+    let totals = keys.trash_totals();
+    for pair in reads.scan(&totals.start, &totals.end) {
+        let (key, value) = pair?;
+        let mut total = TrashTotal { counted_bytes: 0, ..TrashTotal::decode(value)? };
+        let range = keys.trash_since(&keys.parse_project_of_trash_total(&key)?, Timestamp(0));
+        for pair in reads.scan(&range.start, &range.end) {
+            let (key, _) = pair?;
+            let TrashPosition { room, revision, .. } = Keys::parse_trash_position(&key)?;
+            match trash::find_in(reads, keys, room, revision)? {
+                Some(entry) => total.counted_bytes += entry.counted_bytes(),
+                None => writes.push((key.into(), None)),
+            }
+        }
+        writes.push((key.into(), (total.counted_bytes > 0).then(|| total.encode())));
+    }
+    let (numbers, names) = (BTreeSet::from_iter(lost.iter().map(|room| room.number)), keys.all_trashed_rooms());
+    for pair in reads.scan(&names.start, &names.end) {
+        let (key, _) = pair?;
+        if numbers.contains(&Keys::parse_trashed_room(&key)?.1) {
+            writes.push((key.into(), None));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the operations that purge the files in a room's trash whose content has lost parts.
+pub fn purges_of_lost_trash(
+    reads: &dyn TableReads,
+    shard: ShardId,
+    room: RoomUid,
+    lost: &[RangeInclusive<ContentId>],
+) -> Result<Vec<Operation>, TableError> {
+    let (range, mut purges) = (Keys::new(shard).room_key_range_with_tag(room, Tag::Trash), Vec::new());
+    for pair in reads.scan(&range.start, &range.end) {
+        let (key, value) = pair?;
+        let is_lost = match TrashEntry::decode(value)?.content {
+            TrashContent::File(_, file) => lost.iter().any(|range| range.contains(&file.content.id)),
+            // Its files are not known here.
+            TrashContent::Held(_) => true,
+            TrashContent::Room { .. } | TrashContent::Document(_) => false,
+        };
+        if is_lost {
+            let revision = Keys::parse_trailing_revision(&key)?;
+            purges.push(ChangeTrash { room, revision, change: TrashChange::Purge }.into());
+        }
+    }
+    Ok(purges)
 }
 
 /// Removes the files, uploads and former versions whose content has lost parts.
@@ -53,7 +116,7 @@ pub fn forget_content(
 ) -> Result<Writes, TableError> {
     let keys = Keys::new(shard);
     let mut writes = Writes::new();
-    if crate::read::revision(reads, shard, room)?.is_none() {
+    if crate::read::room(reads, shard, room)?.is_none_or(|found| found.state == RoomState::Deleting) {
         return Ok(writes);
     }
     let mut header = FilesHeader::load(reads, &keys, room)?;

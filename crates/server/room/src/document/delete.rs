@@ -14,7 +14,7 @@ use crate::codec::{Reader, Record, Writer, damaged};
 use crate::keys::Due;
 use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{Effect, Outcome, TableError, TableReads, Tables};
+use crate::{Effect, Outcome, TableError, TableReads, Tables, TrashTerms};
 
 /// Maximum number of a deleted document's records (Yjs clocks and saved versions) that one `Advance` command removes.
 /// An `Advance` runs the due timers, and usually may change 512 records. This limit leaves a quarter of those for other
@@ -45,6 +45,8 @@ impl Record for DeletedDocumentMarker {
 pub struct DeleteDocument {
     pub room: RoomUid,
     pub path: DocumentPath,
+    /// `None` erases the document.
+    pub trash: Option<Box<TrashTerms>>,
 }
 
 impl Apply for DeleteDocument {
@@ -57,8 +59,9 @@ impl Apply for DeleteDocument {
     }
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        let DeleteDocument { room, path } = self;
-        let document = Document::find(state, room, &path)?.number;
+        let DeleteDocument { room, path, trash } = self;
+        let found = Document::find(state, room, &path)?;
+        let document = found.number;
         former::remember(state, room, document, &path)?;
         let revision = state.next_revision(room)?;
         state.set_document_number(room, path.clone(), None);
@@ -67,11 +70,19 @@ impl Apply for DeleteDocument {
             header.live_documents = header.live_documents.saturating_sub(1);
             state.set_room(room, Some(header));
         }
-        schedule_document_cleanup(state, room, document, state.clock());
         changes::record(state, room, revision, document, PathChange::Deleted { path })?;
-        state.emit(Effect::DocumentDropped { room, document });
+        match trash {
+            Some(terms) => super::trash::insert(state, found, revision, &terms)?,
+            None => remove_content(state, room, document),
+        }
         Ok(Outcome::DocumentDeleted { revision })
     }
+}
+
+/// Begins the removal of a deleted document's clocks, versions and content.
+pub(super) fn remove_content(state: &mut State<'_>, room: RoomUid, document: DocumentNumber) {
+    schedule_document_cleanup(state, room, document, state.clock());
+    state.emit(Effect::DocumentDropped { room, document });
 }
 
 fn schedule_document_cleanup(state: &mut State<'_>, room: RoomUid, document: DocumentNumber, due: Timestamp) {

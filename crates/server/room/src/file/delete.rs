@@ -3,11 +3,13 @@
 use super::{changes, retired};
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{FileChangeKind, FileWrite, FilesHeader, Outcome, Tables};
+use crate::{FileChangeKind, FileWrite, FilesHeader, Outcome, Tables, TrashTerms};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteFile {
     pub write: FileWrite,
+    /// `None` skips the trash.
+    pub trash: Option<Box<TrashTerms>>,
 }
 
 impl Apply for DeleteFile {
@@ -20,14 +22,17 @@ impl Apply for DeleteFile {
     }
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        let DeleteFile { write } = self;
+        let DeleteFile { write, trash } = self;
         FilesHeader::update(state, write.room, |state, header| {
             let Some(file) = write.find(state)? else {
                 return Ok(Outcome::FileDeleted { revision: state.revision(write.room)?, deleted: false });
             };
             state.overlay.delete(state.keys.file(write.room, write.path.as_str()));
             let revision = changes::record(state, header, &write, FileChangeKind::Deleted, &file.content)?;
-            retired::retire_file(state, header, write.room, &write.path, file)?;
+            match trash {
+                Some(terms) => super::trash::insert(state, header, &write, revision, file, &terms)?,
+                None => retired::retire_file(state, header, write.room, &write.path, file)?,
+            }
             Ok(Outcome::FileDeleted { revision, deleted: true })
         })
     }

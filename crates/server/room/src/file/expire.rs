@@ -26,7 +26,7 @@ pub(crate) fn expire_content(
             upload.store(state, room);
             state.schedule(upload.due, &Due::Content(room, id));
         }
-        None => remove_retired(state, &mut header, room, id, budget)?,
+        None => remove_retired(state, &mut header, deadline, room, id, budget)?,
     }
     budget.spend(1);
     state.overlay.put(state.keys.files_header(room), header.encode());
@@ -36,12 +36,17 @@ pub(crate) fn expire_content(
 fn remove_retired(
     state: &mut State<'_>,
     header: &mut FilesHeader,
+    deadline: Timestamp,
     room: RoomUid,
     id: ContentId,
     budget: &mut Budget,
 ) -> Result<(), TableError> {
     let key = state.keys.retired_content(room, id);
     let retired: Retired = load(&state.overlay, &key)?.ok_or_else(|| damaged(Retired::NAME, "missing for a timer"))?;
+    if retired.due != deadline {
+        // An earlier timer of this command has erased the file from the trash, and set a new timer.
+        return Ok(());
+    }
     state.overlay.delete(key);
     let Some(mut parts) = retired.parts else { return Ok(()) };
     while parts.end > 0 && budget.left() > 0 {

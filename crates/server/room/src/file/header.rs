@@ -9,6 +9,7 @@ use crate::codec::{Reader, Record, Writer, damaged};
 use crate::keys::Keys;
 use crate::state::{State, load};
 use crate::transaction::ApplyError;
+use crate::trash::held::held_bytes;
 use crate::{FileQuota, FileRefusal, Home, Refusal, TableError, TableReads, Tables};
 
 /// Totals and limits of a room's files.
@@ -22,6 +23,8 @@ pub struct FilesHeader {
     pub object_bytes: u64,
     /// Embedded content that waits for its removal.
     pub retired_bytes: u64,
+    /// The part of `retired_bytes` that is in the trash.
+    pub trashed_bytes: u64,
     pub parts: u64,
     pub changes: u64,
     /// Revision of the newest change that is no longer stored.
@@ -65,14 +68,25 @@ impl FilesHeader {
         let before = FilesHeader::load(&state.overlay, &state.keys, room)?;
         let mut header = before;
         let result = change(state, &mut header)?;
-        header.check_growth_since(&before)?;
+        header.check_growth(state, room, &before)?;
         if header != before {
             state.overlay.put(state.keys.files_header(room), header.encode());
         }
         Ok(result)
     }
 
-    pub(super) fn check_growth_since(&self, before: &FilesHeader) -> Result<(), FileRefusal> {
+    /// Like [`Self::check_growth_since`], but what the trash holds in a table server's room does not count.
+    pub(crate) fn check_growth(&self, state: &State<'_>, room: RoomUid, before: &Self) -> Result<(), ApplyError> {
+        if self.check_growth_since(before).is_ok() {
+            return Ok(());
+        }
+        let (mut relaxed, held) = (*self, held_bytes(&state.overlay, &state.keys, room)?);
+        relaxed.limits.max_embedded_bytes += held;
+        relaxed.limits.max_object_bytes += held;
+        Ok(relaxed.check_growth_since(before)?)
+    }
+
+    fn check_growth_since(&self, before: &FilesHeader) -> Result<(), FileRefusal> {
         let totals = [
             (FileQuota::Files, self.files, before.files, self.limits.max_files),
             (FileQuota::Uploads, self.uploads, before.uploads, MAX_UPLOADS),
@@ -125,6 +139,9 @@ impl Record for FilesHeader {
         writer.varint(self.limits.max_embedded_bytes);
         writer.varint(self.limits.max_object_bytes);
         writer.varint(self.limits.download_grace_ms);
+        if self.trashed_bytes > 0 {
+            writer.varint(self.trashed_bytes);
+        }
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
@@ -144,6 +161,7 @@ impl Record for FilesHeader {
                 max_object_bytes: reader.varint()?,
                 download_grace_ms: reader.varint()?,
             },
+            trashed_bytes: if reader.is_at_end() { 0 } else { reader.varint()? },
         })
     }
 }

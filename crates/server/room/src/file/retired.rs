@@ -7,7 +7,7 @@ use super::header::subtract;
 use crate::codec::{Reader, Record, Writer};
 use crate::keys::Due;
 use crate::state::{State, load};
-use crate::{File, FilesHeader, Home, TableError};
+use crate::{File, FileContent, FilesHeader, Home, TableError};
 
 /// Number of a moved file's latest paths at which downloads still find it.
 const MAX_FORMER_PATHS: usize = 8;
@@ -21,7 +21,7 @@ pub(crate) struct Retired {
     pub due: Timestamp,
     /// `None` for an upload, and once the removal has begun.
     pub version: Option<FormerVersion>,
-    /// `None` if the file was only moved, and so still owns its parts.
+    /// `None` if the file was only moved or is in the trash, and so still owns its parts.
     pub parts: Option<OwnedParts>,
 }
 
@@ -43,6 +43,11 @@ pub(crate) struct OwnedParts {
 }
 
 impl OwnedParts {
+    pub(super) fn of(content: &FileContent) -> Self {
+        let count = content.part_count();
+        OwnedParts { home: content.home.clone(), end: count, count, size_bytes: content.size_bytes }
+    }
+
     /// Takes the parts out of the room's quota.
     pub(crate) fn retire(self, header: &mut FilesHeader) -> Result<Self, TableError> {
         subtract(header.bytes_in(&self.home), self.size_bytes)?;
@@ -61,9 +66,7 @@ pub(super) fn retire_file(
     path: &FilePath,
     file: File,
 ) -> Result<(), TableError> {
-    let count = file.content.part_count();
-    let parts = OwnedParts { home: file.content.home.clone(), end: count, count, size_bytes: file.content.size_bytes };
-    let parts = parts.retire(header)?;
+    let parts = OwnedParts::of(&file.content).retire(header)?;
     subtract(&mut header.files, 1)?;
     keep_readable(state, header, room, path, file, Some(parts))
 }
@@ -85,7 +88,9 @@ pub(super) fn keep_readable(
         paths.truncate(MAX_FORMER_PATHS);
     }
     let mut grace_ms = header.limits.download_grace_ms;
-    if header.retired_bytes > header.limits.max_embedded_bytes.max(DEFAULT_MAX_EMBEDDED_BYTES) {
+    if header.retired_bytes.saturating_sub(header.trashed_bytes)
+        > header.limits.max_embedded_bytes.max(DEFAULT_MAX_EMBEDDED_BYTES)
+    {
         grace_ms = grace_ms.min(SHORT_GRACE_MS);
     }
     let version = Some(FormerVersion { file, paths, retire_time: state.clock() });

@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use conclave_types::{
-    ContentId, DocumentNumber, FilePath, JobId, Revision, RoomNumber, RoomUid, SessionId, Slot, StreamPath, Timestamp,
+    ContentId, DocumentNumber, FilePath, JobId, KeyPrefix, ProjectId, Revision, RoomNumber, RoomUid, SessionId, Slot,
+    StreamPath, Timestamp,
 };
 
 use super::{CLASS_DUE, Keys, QueueNumber, escape, name, take, unescape};
@@ -45,6 +46,14 @@ pub(crate) enum Due {
     Wait(RoomUid, JobId, String),
     /// A job that has ended still has open waits, which one command could not remove. Since feature level 5.
     FollowUp(RoomUid, JobId),
+    /// The entry of the trash with this revision has expired. Since feature level 5, as are the next two.
+    Trash(RoomUid, Revision),
+    /// The project's trash in this shard may exceed its bound.
+    TrimTrash(ProjectId),
+    /// The documents of a withdrawn room have to be noted as former ones, from this number on.
+    NoteDocuments(RoomUid, DocumentNumber),
+    /// The entries and files under this held prefix have to be removed. Since feature level 5.
+    EraseHeld(RoomUid, KeyPrefix),
 }
 
 /// The kinds of timer that a queue has.
@@ -100,6 +109,10 @@ const DUE_PIECES: u8 = 16;
 const DUE_ABANDONED: u8 = 17;
 const DUE_WAIT: u8 = 18;
 const DUE_FOLLOW_UP: u8 = 19;
+const DUE_TRASH: u8 = 20;
+const DUE_TRIM_TRASH: u8 = 21;
+const DUE_NOTE_DOCUMENTS: u8 = 22;
+const DUE_ERASE_HELD: u8 = 23;
 
 impl Due {
     /// Returns the room under which the index lists this timer.
@@ -122,6 +135,10 @@ impl Due {
             Due::Abandoned(room, ..) => (DUE_ABANDONED, *room),
             Due::Wait(room, ..) => (DUE_WAIT, *room),
             Due::FollowUp(room, _) => (DUE_FOLLOW_UP, *room),
+            Due::Trash(room, _) => (DUE_TRASH, *room),
+            Due::NoteDocuments(room, _) => (DUE_NOTE_DOCUMENTS, *room),
+            Due::EraseHeld(room, _) => (DUE_ERASE_HELD, *room),
+            Due::TrimTrash(_) => (DUE_TRIM_TRASH, NO_ROOM),
             Due::Request(_) => (DUE_REQUEST, NO_ROOM),
             Due::Former(_) => (DUE_FORMER, NO_ROOM),
         }
@@ -131,12 +148,15 @@ impl Due {
 impl Keys {
     pub fn due(&self, deadline: Timestamp, due: &Due) -> Vec<u8> {
         let (kind, room) = due.kind_and_room();
-        let mut key = self.timer_prefix(deadline, room);
+        let mut key = self.timer_prefix(deadline, room, if let Due::Request(ids) = due { ids.len() } else { 0 });
         key.push(kind);
         match due {
             Due::Queue(_, _, queue) => key.extend_from_slice(&queue.0.to_be_bytes()),
             Due::Session(_, session) => key.extend_from_slice(&session.0),
-            Due::Dropped(_, document) => key.extend_from_slice(&document.0.to_be_bytes()),
+            Due::Dropped(_, document) | Due::NoteDocuments(_, document) => key.extend(document.0.to_be_bytes()),
+            Due::Trash(_, revision) => key.extend_from_slice(&revision.0.to_be_bytes()),
+            Due::EraseHeld(_, prefix) => key.extend_from_slice(prefix.as_bytes()),
+            Due::TrimTrash(project) => key.extend_from_slice(project.as_bytes()),
             Due::Content(_, id) => key.extend_from_slice(&id.0.to_be_bytes()),
             Due::Job(_, job) | Due::FollowUp(_, job) => key.extend_from_slice(job.to_string().as_bytes()),
             Due::Wait(_, job, name) => {
@@ -154,14 +174,15 @@ impl Keys {
 
     /// Returns the keys of a room's timers with the given deadline.
     pub fn timers_of_room(&self, deadline: Timestamp, room: RoomUid) -> Range<Vec<u8>> {
-        let start = self.timer_prefix(deadline, room);
+        let start = self.timer_prefix(deadline, room, 0);
         // No kind of timer has this code.
         let end = [&start[..], &[u8::MAX]].concat();
         start..end
     }
 
-    fn timer_prefix(&self, deadline: Timestamp, room: RoomUid) -> Vec<u8> {
-        let mut key = self.lowest_timer_key_for_deadline(deadline);
+    fn timer_prefix(&self, deadline: Timestamp, room: RoomUid, more_bytes: usize) -> Vec<u8> {
+        let mut key = self.class(CLASS_DUE, 40 + more_bytes);
+        key.extend_from_slice(&deadline.0.to_be_bytes());
         key.extend_from_slice(&room.slot.0.to_be_bytes());
         key.extend_from_slice(&room.number.0.to_be_bytes());
         key
@@ -172,6 +193,11 @@ impl Keys {
         let mut key = self.class(CLASS_DUE, 40);
         key.extend_from_slice(&deadline.0.to_be_bytes());
         key
+    }
+
+    /// Returns the deadline if `key` is that of a timer.
+    pub fn timer_deadline(&self, key: &[u8]) -> Option<Timestamp> {
+        take(&mut self.strip(key, CLASS_DUE)?).map(|deadline| Timestamp(u64::from_be_bytes(deadline)))
     }
 
     pub fn timer_index_end_key(&self) -> Vec<u8> {
@@ -207,6 +233,12 @@ impl Keys {
             DUE_ABANDONED => {
                 let id = ContentId(u64::from_be_bytes(take(&mut rest).ok_or_else(broken)?));
                 Due::Abandoned(room, id, name(std::mem::take(&mut rest).to_vec()).ok_or_else(broken)?)
+            }
+            DUE_TRASH => Due::Trash(room, Revision(u64::from_be_bytes(take(&mut rest).ok_or_else(broken)?))),
+            DUE_ERASE_HELD => Due::EraseHeld(room, name(std::mem::take(&mut rest).to_vec()).ok_or_else(broken)?),
+            DUE_TRIM_TRASH => Due::TrimTrash(name(std::mem::take(&mut rest).to_vec()).ok_or_else(broken)?),
+            DUE_NOTE_DOCUMENTS => {
+                Due::NoteDocuments(room, DocumentNumber(u32::from_be_bytes(take(&mut rest).ok_or_else(broken)?)))
             }
             DUE_REQUEST => Due::Request(std::mem::take(&mut rest).to_vec()),
             DUE_FORMER => Due::Former(std::mem::take(&mut rest).to_vec()),

@@ -9,7 +9,9 @@ use conclave_types::{DocumentNumber, RoomUid, ShardId};
 
 use super::past;
 use crate::keys::Keys;
-use crate::{TableError, TableReads, Writes, read};
+use crate::room::RoomHeader;
+use crate::state::load;
+use crate::{RoomState, TableError, TableReads, Writes};
 
 /// Position at which the scan for unneeded document data (the sweep) continues in its next step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +62,9 @@ fn is_document_or_room_deleted(
     room: RoomUid,
     document: DocumentNumber,
 ) -> Result<bool, TableError> {
-    let header = reads.get(&Keys::new(shard).document_header_key(room, document))?;
-    Ok(header.is_none() || read::revision(reads, shard, room)?.is_none())
+    let keys = Keys::new(shard);
+    let is_kept = reads.get(&keys.document_header_key(room, document))?.is_some()
+        || reads.get(&keys.trashed_document(room, document))?.is_some();
+    let header: Option<RoomHeader> = load(reads, &keys.room_header_key(room))?;
+    Ok(!is_kept || header.is_none_or(|header| header.state == RoomState::Deleting))
 }

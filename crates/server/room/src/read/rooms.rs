@@ -17,6 +17,7 @@ pub struct RoomRecord {
     pub project: ProjectId,
     pub name: RoomName,
     pub state: RoomState,
+    pub is_locked: bool,
     pub create_time: Timestamp,
     pub update_time: Timestamp,
     /// Revision at which the room's metadata, annotations or retention limits were last set.
@@ -71,7 +72,7 @@ pub fn room(
     let Some(labels) = load::<RoomNameAndLabels>(reads, &keys.room_labels_key(uid))? else {
         return match header.state {
             RoomState::Deleting => Ok(None),
-            RoomState::Active => Err(damaged(RoomNameAndLabels::NAME, "missing for a room that exists")),
+            _ => Err(damaged(RoomNameAndLabels::NAME, "missing for a room that exists")),
         };
     };
     let log: MessageLogSummary = load(reads, &keys.message_log(uid))?.unwrap_or_default();
@@ -80,6 +81,7 @@ pub fn room(
         project: labels.project,
         name: labels.name,
         state: header.state,
+        is_locked: header.is_locked,
         create_time: header.create_time,
         update_time: header.update_time,
         etag: header.etag,

@@ -8,6 +8,7 @@ use crate::keys::Keys;
 use crate::message::MessageLogSummary;
 use crate::output::OutputSizes;
 use crate::state::load;
+use crate::trash::held::held_bytes;
 use crate::{EncryptedSecret, FilesHeader, StateHeader, TableError, TableReads};
 
 /// Number of queues or documents that are read at once.
@@ -72,13 +73,15 @@ pub fn room_size(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Resul
     let keys = Keys::new(shard);
     let files = FilesHeader::load(reads, &keys, room)?;
     let output: OutputSizes = load(reads, &keys.output_sizes(room))?.unwrap_or_default();
+    let (file_bytes, held) = (files.embedded_bytes + files.object_bytes, held_bytes(reads, &keys, room)?);
+    let state_bytes = StateHeader::load(reads, &keys, room)?.map_or(0, |state| state.bytes);
     Ok(RoomSize {
-        state_bytes: StateHeader::load(reads, &keys, room)?.map_or(0, |state| state.bytes),
+        state_bytes: state_bytes.saturating_sub(held.saturating_sub(file_bytes)),
         queue_bytes: queue_bytes(reads, shard, room)? + output.jobs,
         stream_bytes: output.streams,
         message_bytes: load::<MessageLogSummary>(reads, &keys.message_log(room))?.map_or(0, |log| log.bytes),
         document_bytes: document_bytes(reads, shard, room)?,
-        file_bytes: files.embedded_bytes + files.object_bytes,
+        file_bytes: file_bytes.saturating_sub(held),
         secret_bytes: secret_bytes(reads, shard, room)?,
     })
 }
@@ -121,13 +124,28 @@ fn document_bytes(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Resu
     loop {
         let documents = list_documents(reads, shard, room, after, STEP)?;
         for document in &documents {
-            let compacted = local_header(reads, shard, room, document.number)?;
-            bytes +=
-                compacted.map_or(document.bytes, |base| base.base_bytes + document.bytes.saturating_sub(base.bytes));
-            let versions = document_versions(reads, shard, room, document.number)?;
-            bytes += versions.iter().map(|version| version.bytes).sum::<u64>();
+            bytes += document_size(reads, shard, room, document)?;
         }
         let Some(last) = documents.get(STEP - 1) else { return Ok(bytes) };
         after = Some(last.path.clone());
     }
+}
+
+/// Returns the size of a document with its versions.
+pub fn document_size(
+    reads: &dyn TableReads,
+    shard: ShardId,
+    room: RoomUid,
+    document: &super::DocumentView,
+) -> Result<u64, TableError> {
+    let compacted = local_header(reads, shard, room, document.number)?;
+    let content = compacted.map_or(document.bytes, |base| base.base_bytes + document.bytes.saturating_sub(base.bytes));
+    let versions = document_versions(reads, shard, room, document.number)?;
+    Ok(content + versions.iter().map(|version| version.bytes).sum::<u64>())
+}
+
+/// Returns the size of what a room keeps in the trash: its content, and its history of state.
+pub fn size_in_trash(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Result<u64, TableError> {
+    let history = StateHeader::load(reads, &Keys::new(shard), room)?.map_or(0, |state| state.change_bytes);
+    Ok(history + room_size(reads, shard, room)?.total())
 }

@@ -49,6 +49,7 @@ pub(crate) fn purge(
     }
     for (key, due) in to_delete {
         release_file_record(state, room, &key)?;
+        crate::trash::release_record(state, room, &key)?;
         state.overlay.delete(key);
         for (deadline, due) in due {
             state.unschedule(deadline, &due);

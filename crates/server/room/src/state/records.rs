@@ -23,7 +23,8 @@ impl State<'_> {
     /// Returns the room's header record, or `None` if the room does not exist or is being deleted.
     pub fn active_room(&mut self, room: RoomUid) -> Result<Option<RoomHeader>, TableError> {
         let header = self.room(room)?;
-        Ok(header.filter(|it| it.state == RoomState::Active || (self.is_firing_timers && it.state == RoomState::Withdrawn)))
+        Ok(header
+            .filter(|it| it.state == RoomState::Active || (self.is_firing_timers && it.state == RoomState::Withdrawn)))
     }
 
     pub fn room(&mut self, room: RoomUid) -> Result<Option<RoomHeader>, TableError> {

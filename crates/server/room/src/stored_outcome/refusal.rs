@@ -49,6 +49,8 @@ pub(super) fn write_refusal(refusal: Refusal, writer: &mut Writer) {
         Refusal::File(_) => 39,
         Refusal::Output(_) => 40,
         Refusal::ArchiveInconsistent => 120,
+        Refusal::TrashEntryNotFound => 150,
+        Refusal::RoomLocked => 151,
     });
     match refusal {
         Refusal::DeliveryUnknown { index }
@@ -110,6 +112,8 @@ pub(super) fn read_refusal(reader: &mut Reader) -> Result<Refusal, TableError> {
         39 => Refusal::File(FileRefusal::read(reader)?),
         40 => Refusal::Output(OutputRefusal::read(reader)?),
         120 => Refusal::ArchiveInconsistent,
+        150 => Refusal::TrashEntryNotFound,
+        151 => Refusal::RoomLocked,
         _ => return Err(reader.damaged("unknown refusal")),
     })
 }

@@ -259,7 +259,7 @@ fn look(tables: &MemoryTables, keys: &Keys) -> Seen {
             3 => {
                 seen.due.insert((keys.parse_timer_key(&key).unwrap().0, key));
             }
-            4 | 6 | 9 => {}
+            4 | 6 | 9 | 0x0d => {}
             5 => seen.requests += 1,
             7 => {
                 RemovedDocumentClientIds::decode(value).unwrap();

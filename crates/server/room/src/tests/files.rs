@@ -3,6 +3,7 @@
 mod attached;
 mod cleanup;
 mod encoding;
+mod held;
 mod listing;
 mod model;
 mod salvage;
@@ -81,7 +82,7 @@ fn move_file(path: &str, to: &str) -> MoveFile {
 }
 
 fn delete(path: &str) -> DeleteFile {
-    DeleteFile { write: write(path) }
+    DeleteFile { write: write(path), trash: None }
 }
 
 impl Shard {

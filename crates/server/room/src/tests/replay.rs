@@ -38,7 +38,7 @@ use crate::{
 fn command() -> impl Strategy<Value = Command> {
     let operation = prop_oneof![
         2 => (0..3u8).prop_map(|name| create_room(["room", "other", "third"][name as usize])),
-        1 => room().prop_map(|room| Operation::DeleteRoom(DeleteRoom { room, expected_etag: None, tokens_end: None })),
+        1 => room().prop_map(|room| Operation::DeleteRoom(DeleteRoom::erasing(room))),
         1 => (room(), prop::option::of(1..4u64)).prop_map(|(room, expected_etag)| Operation::UpdateRoom(UpdateRoom {
             room,
             metadata: Some([("k".to_owned(), "v".to_owned())].into()),
@@ -151,7 +151,7 @@ fn sends() -> impl Strategy<Value = Vec<Step>> {
         1 => Just(configure(SettingsPatch { retention_ms: Some(Some(500)), ..SettingsPatch::default() })),
         2 => Just(configure(SettingsPatch { max_items: Some(1_000), max_bytes: Some(0), ..SettingsPatch::default() })),
         1 => bodies().prop_map(|send| with_room_replaced(send, RoomUid { slot: SLOT, number: RoomNumber(2) })),
-        1 => Just(Operation::DeleteRoom(DeleteRoom { room: ROOM, expected_etag: None, tokens_end: None })),
+        1 => Just(Operation::DeleteRoom(DeleteRoom::erasing(ROOM))),
     ];
     let frame = (0..8u8, 0..12u8, 0..12u64, 0..6u64, any::<bool>(), operation);
     prop::collection::vec((frame, any::<bool>(), any::<bool>()), 1..60).prop_map(|frames| {

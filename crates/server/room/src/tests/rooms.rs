@@ -50,7 +50,7 @@ fn room_update_replaces_the_given_fields_and_changes_the_etag() {
 #[test]
 fn a_deleted_room_is_gone_at_once_and_its_name_is_free() {
     let mut shard = Shard::with_room();
-    let stale = Operation::DeleteRoom(DeleteRoom { room: ROOM, expected_etag: Some(9), tokens_end: None });
+    let stale = Operation::DeleteRoom(DeleteRoom { expected_etag: Some(9), ..DeleteRoom::erasing(ROOM) });
     assert_eq!(shard.run(stale), Outcome::Refused(Refusal::EtagMismatch));
     let applied = shard.entry(vec![delete_room().into(), create_room("room").into(), send(&["x"]).into()]);
     let second = RoomUid { slot: SLOT, number: RoomNumber(2) };
@@ -96,7 +96,7 @@ fn purged_room_leaves_no_keys() {
     set_room(&mut done, room);
     shard.run(done);
     audit(&shard.tables);
-    shard.run(Operation::DeleteRoom(DeleteRoom { room, expected_etag: None, tokens_end: None }));
+    shard.run(Operation::DeleteRoom(DeleteRoom::erasing(room)));
     assert_eq!(shard.next_due(), Some(START));
     assert!(shard.advance() > 5, "a large room goes in steps");
     audit(&shard.tables);
@@ -146,7 +146,7 @@ fn purging_large_rooms_does_not_delay_lease_expiry_in_other_rooms() {
             set_room(&mut many, room);
             shard.run(many);
         }
-        shard.run(Operation::DeleteRoom(DeleteRoom { room, expected_etag: None, tokens_end: None }));
+        shard.run(Operation::DeleteRoom(DeleteRoom::erasing(room)));
     }
     shard.wait(30_001);
     for _ in 0..2 {

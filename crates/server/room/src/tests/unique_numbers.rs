@@ -82,7 +82,7 @@ fn deleted_rooms_leave_one_record_per_slot_whose_floor_never_falls() {
     let mut shard = Shard::with_room();
     for number in 0..20 {
         let (room, _) = new_room(&mut shard, &format!("room-{number}"));
-        shard.run(Operation::from(DeleteRoom { room, expected_etag: None, tokens_end: None }));
+        shard.run(Operation::from(DeleteRoom::erasing(room)));
     }
     shard.run(delete_room());
     shard.advance();

@@ -206,11 +206,13 @@ impl Rare for DeleteFile {
     type Message = wire::DeleteFileOperation;
 
     fn to_message(&self) -> Self::Message {
-        Self::Message { write: Some(write_to_message(&self.write)) }
+        let trash = self.trash.as_deref().map(super::trash::terms_to_message);
+        Self::Message { write: Some(write_to_message(&self.write)), trash }
     }
 
     fn from_message(message: Self::Message) -> Decoded<Self> {
-        Ok(DeleteFile { write: write_from_message(message.write)? })
+        let trash = message.trash.map(super::trash::terms_from_message).transpose()?.map(Box::new);
+        Ok(DeleteFile { write: write_from_message(message.write)?, trash })
     }
 }
 

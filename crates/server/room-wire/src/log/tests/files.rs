@@ -74,7 +74,7 @@ fn operations_on_files_have_stable_bytes_and_round_trip() {
         MoveFile { write: write(FileCondition::Always), to: "q".parse().unwrap(), overwrite: true },
         "9a0311 0a0a 0807 1003 1a0170 220177 120171 1801",
     );
-    check(DeleteFile { write: write(FileCondition::Always) }, "a2030c 0a0a 0807 1003 1a0170 220177");
+    check(DeleteFile { write: write(FileCondition::Always), trash: None }, "a2030c 0a0a 0807 1003 1a0170 220177");
     check(
         UpdateFileLimits {
             room,

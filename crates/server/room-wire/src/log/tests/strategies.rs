@@ -105,9 +105,9 @@ fn any_room_operation() -> impl Strategy<Value = Operation> {
             })
         ),
         (uid(), any::<[Option<u64>; 2]>()).prop_map(|(room, [expected_etag, end])| Operation::DeleteRoom(DeleteRoom {
-            room,
             expected_etag,
-            tokens_end: end.map(Timestamp)
+            tokens_end: end.map(Timestamp),
+            ..DeleteRoom::erasing(room)
         })),
         (uid(), session(), participant(), any::<[u64; 2]>(), any::<bool>()).prop_map(
             |(room, session, owner, numbers, unacknowledged)| Operation::AttachSession(AttachSession {
@@ -316,7 +316,11 @@ fn any_document_operation() -> impl Strategy<Value = Operation> {
             from,
             to
         })),
-        (uid(), document()).prop_map(|(room, path)| Operation::DeleteDocument(DeleteDocument { room, path })),
+        (uid(), document()).prop_map(|(room, path)| Operation::DeleteDocument(DeleteDocument {
+            room,
+            path,
+            trash: None
+        })),
         (uid(), document(), ".{0,9}", any::<bool>(), any::<u64>()).prop_map(|(room, path, label, automatic, bytes)| {
             Operation::CreateVersion(CreateVersion { room, path, label, automatic, bytes })
         }),

@@ -62,6 +62,7 @@ fn records_of_content_have_stable_bytes() {
 #[test]
 fn header_change_and_keys_have_stable_bytes() {
     let header = FilesHeader {
+        trashed_bytes: 0,
         files: 2,
         uploads: 3,
         embedded_bytes: 4,

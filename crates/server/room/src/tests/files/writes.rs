@@ -19,7 +19,7 @@ fn write_takes_effect_only_if_its_condition_holds() {
     let differs = FileRefusal::Differs { revision: Revision(3) };
     for stale in [ABSENT, FileCondition::Etag(first), FileCondition::Revision(Revision(2))] {
         shard.refuses(put_if(stale), differs);
-        shard.refuses(DeleteFile { write: write_if("a", stale) }, differs);
+        shard.refuses(DeleteFile { write: write_if("a", stale), trash: None }, differs);
         shard.refuses(MoveFile { write: write_if("a", stale), ..move_file("a", "b") }, differs);
     }
     shard.accepts(put_if(FileCondition::Revision(Revision(3))));

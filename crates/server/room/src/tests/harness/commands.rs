@@ -38,7 +38,7 @@ pub fn create_room(name: &str) -> Operation {
 }
 
 pub fn delete_room() -> Operation {
-    Operation::DeleteRoom(DeleteRoom { room: ROOM, expected_etag: None, tokens_end: None })
+    Operation::DeleteRoom(DeleteRoom::erasing(ROOM))
 }
 
 pub fn send(bodies: &[&str]) -> Operation {
@@ -277,7 +277,7 @@ pub fn rename_document(from: &str, to: &str) -> Operation {
 }
 
 pub fn delete_document(document: &str) -> Operation {
-    Operation::DeleteDocument(DeleteDocument { room: ROOM, path: path(document) })
+    Operation::DeleteDocument(DeleteDocument { room: ROOM, path: path(document), trash: None })
 }
 
 /// Builds a command with which a user saves a labelled version of a document. The version's size is 100 bytes.
