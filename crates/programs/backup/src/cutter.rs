@@ -66,7 +66,7 @@ pub struct Cutter<'a> {
     room_bytes: u64,
     /// The current room's state and revision, and whether it has documents.
     header: Option<(RoomState, u64, bool)>,
-    /// Present in an active room.
+    /// Absent in a room that is being erased.
     files: Option<RoomFiles>,
     is_room_shared: bool,
     /// True if the current part has records of the whole shard, or of a shared system room.
@@ -194,7 +194,10 @@ impl<'a> Cutter<'a> {
         match (meaning(self.shard, room, &record.key, record.value.clone())?, self.header) {
             (Meaning::RoomHeader { state, revision, has_documents }, _) => {
                 self.header = Some((state, revision.0, has_documents));
-                self.files = (state == RoomState::Active).then(|| RoomFiles::new(self.shard, room, record.clone()));
+                self.files = (state != RoomState::Deleting).then(|| RoomFiles::new(self.shard, room));
+                if state == RoomState::Withdrawn {
+                    self.pieces.push(Piece::Known(Entry::TrashedRoom { uid: room.to_string() }));
+                }
             }
             (Meaning::RoomName { project, name }, Some((RoomState::Active, revision, has_documents))) => {
                 let (project, name) = (project.to_string(), name.to_string());

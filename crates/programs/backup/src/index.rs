@@ -1,6 +1,6 @@
 //! Holds the rooms and the key ranges of a backup in memory, to read single records from it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use anyhow::Result;
@@ -18,6 +18,7 @@ use crate::{Manifest, Repository, SavedRoom, databases};
 pub struct Index {
     pub repository: Repository,
     pub rooms: BTreeMap<RoomUid, SavedRoom>,
+    pub trashed_rooms: BTreeSet<RoomUid>,
     shards: u16,
     /// The first key and the part, by the last key.
     spans: BTreeMap<Vec<u8>, (Vec<u8>, Part)>,
@@ -28,11 +29,13 @@ pub struct Index {
 impl Index {
     pub async fn read(repository: &Repository, backup: &Manifest) -> Result<Index> {
         let mut rooms = BTreeMap::new();
+        let mut trashed_rooms = BTreeSet::new();
         let mut spans = BTreeMap::new();
         let mut entries = repository.entries(backup);
         while let Some(entry) = entries.try_next().await? {
             match entry {
                 Entry::Room(room) => drop(rooms.insert(room.uid.parse()?, room)),
+                Entry::TrashedRoom { uid } => drop(trashed_rooms.insert(uid.parse()?)),
                 Entry::Records { first, last, part, .. } => {
                     drop(spans.insert(hex::decode(last)?, (hex::decode(first)?, part)))
                 }
@@ -42,6 +45,7 @@ impl Index {
         Ok(Index {
             repository: repository.clone(),
             rooms,
+            trashed_rooms,
             shards: backup.table()?.shard_count(),
             spans,
             recent: Default::default(),

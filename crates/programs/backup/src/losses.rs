@@ -66,7 +66,7 @@ impl Losses {
                     let (room, content) = owner_of(key)?;
                     losses.objects.entry(room).or_default().insert(content);
                 }
-                Entry::Room(_) => {}
+                Entry::Room(_) | Entry::TrashedRoom { .. } => {}
             }
         }
         losses.rooms.extend(index.rooms.keys().filter(|room| losses.shards.contains(&index.shard(**room))));
@@ -95,6 +95,7 @@ impl Losses {
         self.rooms.extend(
             rooms.filter(|(_, room)| !has_only_documents || room.has_documents != Some(false)).map(|(uid, _)| uid),
         );
+        self.rooms.extend(index.trashed_rooms.range(first..=last).filter(|uid| index.shard(**uid) == shard));
         // The index lacks the rooms that were being deleted.
         self.rooms.extend([first, last].into_iter().filter(|room| !index.rooms.contains_key(room)));
     }

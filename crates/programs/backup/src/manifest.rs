@@ -69,6 +69,10 @@ pub enum Entry {
         key: String,
     },
     Room(SavedRoom),
+    /// A room in the trash, which only the restore of a whole cluster brings along. Since feature level 5.
+    TrashedRoom {
+        uid: String,
+    },
 }
 
 /// Refers to content in the repository.
@@ -189,7 +193,7 @@ impl Entry {
     pub fn part(&self) -> Option<&Part> {
         match self {
             Entry::Records { part, .. } | Entry::Object { part, .. } => Some(part),
-            Entry::MissingObject { .. } | Entry::Room(_) => None,
+            Entry::MissingObject { .. } | Entry::Room(_) | Entry::TrashedRoom { .. } => None,
         }
     }
 }

@@ -25,9 +25,7 @@ pub fn size_bytes(engine: &dyn Engine, table: &ClusterTable) -> Result<u64> {
     let mut bytes = 0;
     for shard in table.shards().map(|(shard, _)| shard) {
         for room in rooms(&tables, shard)? {
-            if let Some(view) = read::FilesView::open(&tables, shard, room)? {
-                bytes += view.header()?.object_bytes;
-            }
+            bytes += needed_objects(&tables, shard, room)?.iter().map(|one| u64::from(one.size_bytes)).sum::<u64>();
         }
     }
     Ok(bytes)

@@ -121,7 +121,7 @@ impl Copier<'_> {
                     Entry::Room(room) => backup.rooms += u64::from(!room.name.starts_with(ROOM_PREFIX)),
                     Entry::Object { .. } => backup.objects += 1,
                     Entry::MissingObject { .. } => backup.missing_objects += 1,
-                    Entry::Records { .. } => {}
+                    Entry::Records { .. } | Entry::TrashedRoom { .. } => {}
                 }
             }
             let part = self.save_twice(serde_json::to_vec(&page)?).await?;

@@ -1,23 +1,21 @@
 //! Recognises the parts of a backup that hold only content of finished files, which the next backup need not read.
 //!
-//! - The content of a finished file never changes, and is removed only after the file.
+//! - The content of a finished file never changes, and is removed only after the file. A file in the trash is still one.
 //! - The keys of content are ordered by its id, and a new id exceeds all earlier ones of the room.
 //! - Only an open upload adds keys under an existing id.
 //!
 //! So the keys of such a part hold the same records as long as the room has the same files in that range of ids. A
-//! room's files and uploads precede its content, and every backup reads them.
+//! room's files, trash and uploads precede its content, and every backup reads them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound::{Excluded, Unbounded};
-use std::ops::Range;
 
 use anyhow::Result;
 use bytes::Bytes;
 use conclave_proto::internal::v1::BackupRecord;
-use conclave_room::backup::files::{content_of, file, file_range};
+use conclave_room::Home;
+use conclave_room::backup::files::{Owner, content_of, owner};
 use conclave_room::backup::room_of;
-use conclave_room::read::FilesView;
-use conclave_room::{Home, Pairs, TableError, TableReads};
 use conclave_types::{ContentId, RoomUid, ShardId};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -46,22 +44,12 @@ pub struct Spans {
 pub struct RoomFiles {
     shard: ShardId,
     room: RoomUid,
-    header: BackupRecord,
-    /// The last record before the files, which is their header if there are any.
-    files_header: BackupRecord,
-    file_keys: Range<Vec<u8>>,
     /// The size and checksum of each file whose content is embedded.
     files: BTreeMap<ContentId, (u64, u32)>,
-    /// Unknown until all files have been read.
-    growth: Option<Growth>,
-}
-
-/// The places at which a room's content can grow. The default allows no skipping.
-#[derive(Clone, Copy, Default)]
-struct Growth {
-    /// The id of the oldest open upload, or else the next id.
-    first_open: u64,
-    last_id: u64,
+    /// The newest id of the room. New content has a higher one.
+    last_id: Option<ContentId>,
+    oldest_upload: Option<ContentId>,
+    is_damaged: bool,
 }
 
 impl Spans {
@@ -81,24 +69,21 @@ impl Spans {
 }
 
 impl RoomFiles {
-    pub fn new(shard: ShardId, room: RoomUid, header: BackupRecord) -> RoomFiles {
-        let file_keys = file_range(shard, room, "");
-        let files_header = BackupRecord::default();
-        RoomFiles { shard, room, header, files_header, file_keys, files: BTreeMap::new(), growth: None }
+    pub fn new(shard: ShardId, room: RoomUid) -> RoomFiles {
+        RoomFiles { shard, room, files: BTreeMap::new(), last_id: None, oldest_upload: None, is_damaged: false }
     }
 
     /// Takes each record of the room. Whatever cannot be decoded only keeps content from being skipped.
     pub fn observe(&mut self, record: &BackupRecord) {
-        if record.key < self.file_keys.start {
-            self.files_header = record.clone();
-        } else if record.key < self.file_keys.end {
-            if let Ok((_, file)) = file(self.shard, &record.key, record.value.clone())
-                && file.content.home == Home::Embedded
-            {
-                self.files.insert(file.content.id, (file.content.size_bytes, file.content.crc32c));
+        match owner(self.shard, &record.key, record.value.clone()) {
+            Ok(Some(Owner::Header(last_id))) => self.last_id = Some(last_id),
+            Ok(Some(Owner::File(_, content))) if content.home == Home::Embedded => {
+                self.files.insert(content.id, (content.size_bytes, content.crc32c));
             }
-        } else if self.growth.is_none() {
-            self.growth = Some(self.growth_at(record).unwrap_or_default());
+            // Uploads come in the order of their ids.
+            Ok(Some(Owner::Upload(_, content))) => self.oldest_upload = self.oldest_upload.or(Some(content.id)),
+            Ok(Some(Owner::File(..)) | None) => {}
+            Err(_) => self.is_damaged = true,
         }
     }
 
@@ -123,14 +108,14 @@ impl RoomFiles {
 
     fn fingerprint(&self, first: &[u8], last: &[u8], end: End) -> Option<String> {
         let (first, last) = (self.id(first)?, self.id(last)?);
-        let Growth { first_open, last_id } = self.growth?;
+        let last_id = self.last_id.filter(|_| !self.is_damaged)?;
         // Any further content would make the last part longer.
-        let reach = if end == End::Border { last_id } else { last.0 };
-        if first > last || first_open <= reach {
+        let reach = if end == End::Border { last_id } else { last };
+        if first > last || last > last_id || self.oldest_upload.is_some_and(|id| id <= reach) {
             return None;
         }
         let mut hash = Xxh3::new();
-        hash.update(&reach.to_be_bytes());
+        hash.update(&reach.0.to_be_bytes());
         for (id, (size_bytes, crc32c)) in self.files.range(first..=last) {
             hash.update([id.0, *size_bytes, u64::from(*crc32c)].map(u64::to_be_bytes).as_flattened());
         }
@@ -139,28 +124,5 @@ impl RoomFiles {
 
     fn id(&self, key: &[u8]) -> Option<ContentId> {
         content_of(self.shard, key).filter(|_| room_of(self.shard, key) == Some(self.room))
-    }
-
-    /// The uploads follow the files, so the first record after the files is the oldest upload, if there is any.
-    fn growth_at(&self, record: &BackupRecord) -> Option<Growth> {
-        let records = Excerpt([&self.header, &self.files_header, record]);
-        let view = FilesView::open(&records, self.shard, self.room).ok()??;
-        let last_id = view.header().ok()?.last_id.0;
-        let oldest_upload = view.uploads(ContentId(0), 1).ok()?.pop();
-        Some(Growth { first_open: oldest_upload.map_or(last_id + 1, |upload| upload.received.id.0), last_id })
-    }
-}
-
-/// A few records in key order, as the state machine reads them.
-struct Excerpt<'a>([&'a BackupRecord; 3]);
-
-impl TableReads for Excerpt<'_> {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
-        Ok(self.0.iter().find(|record| record.key == key).map(|record| record.value.clone()))
-    }
-
-    fn scan(&self, from: &[u8], to: &[u8]) -> Pairs<'_> {
-        let inside = self.0.iter().filter(|record| (from..to).contains(&&record.key[..]));
-        Box::new(Vec::from_iter(inside.map(|record| Ok((record.key.clone(), record.value.clone())))).into_iter())
     }
 }

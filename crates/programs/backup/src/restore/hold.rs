@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use conclave_room::operation::{CreateRoom, PutEntry};
-use conclave_room::{Command, EntryWrite, Operation, Origin, Outcome, Stamp, read};
+use conclave_room::{Command, EntryWrite, Operation, Origin, Outcome, Stamp, TableReads, Writes, read};
 use conclave_types::system::{HOLD_KEY, effects_room};
 use conclave_types::{FeatureLevel, ShardId};
 
@@ -31,8 +31,14 @@ pub fn hold_effects(tables: &Tables<'_>, shards: u16, backup: &str) -> Result<()
 }
 
 pub fn apply(tables: &Tables<'_>, shard: ShardId, operation: Operation) -> Result<Vec<Outcome>> {
-    let stamp = Stamp { level: FeatureLevel::LATEST, ..Stamp::from(read::clock(tables, shard)?) };
+    let (outcomes, writes) = run(tables, shard, operation)?;
+    tables.write(writes).map(|()| outcomes)
+}
+
+/// Like [`apply`], but only returns the writes.
+pub fn run(reads: &impl TableReads, shard: ShardId, operation: Operation) -> Result<(Vec<Outcome>, Writes)> {
+    let stamp = Stamp { level: FeatureLevel::LATEST, ..Stamp::from(read::clock(reads, shard)?) };
     let (applied, writes) =
-        conclave_room::apply(shard, stamp, vec![Command { origin: Origin::Host, operation }], tables)?;
-    tables.write(writes).map(|()| applied.outcomes)
+        conclave_room::apply(shard, stamp, vec![Command { origin: Origin::Host, operation }], reads)?;
+    Ok((applied.outcomes, writes))
 }

@@ -72,7 +72,7 @@ impl Restore {
             Entry::Object { key, .. } | Entry::MissingObject { key } => {
                 !owner_of(key).is_ok_and(|(room, _)| !self.wants_room(room))
             }
-            Entry::Records { .. } | Entry::Room(_) => false,
+            Entry::Records { .. } | Entry::Room(_) | Entry::TrashedRoom { .. } => false,
         };
         let entries = self.entries_from(scratch.journal.done[OBJECTS]).try_filter(|(_, entry)| ready(is_wanted(entry)));
         let loads = entries

@@ -21,6 +21,9 @@ pub fn remove(tables: &Tables<'_>, shards: u16, losses: &Losses) -> Result<()> {
     rooms.chain(losses.shards.iter().copied().map(shard_range)).try_for_each(|keys| tables.delete(keys))?;
     for (room, ranges) in &losses.content {
         remove_databases(tables, shard_of(room), *room, ranges)?;
+        for purge in salvage::purges_of_lost_trash(tables, shard_of(room), *room, ranges)? {
+            apply(tables, shard_of(room), purge)?;
+        }
         for lost in ranges {
             tables.write(salvage::forget_content(tables, shard_of(room), *room, lost)?)?;
         }

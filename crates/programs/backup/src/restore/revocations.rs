@@ -6,18 +6,18 @@ use anyhow::Result;
 use bytes::Bytes;
 use conclave_cluster::ClusterTable;
 use conclave_proto::internal::v1::BackupRecords;
-use conclave_room::TableReads;
 use conclave_room::backup::room_keys;
-use conclave_types::{RoomUid, Timestamp};
+use conclave_room::{Pairs, TableError, TableReads, read};
+use conclave_types::{RoomUid, ShardId, Timestamp};
 use futures::TryStreamExt;
 use prost::Message;
 
-use super::hold::apply;
+use super::hold::run;
 use crate::manifest::Entry;
 use crate::progress::note;
 use crate::repository::unless_damaged;
 use crate::tables::Tables;
-use crate::{Manifest, Repository};
+use crate::{Manifest, Repository, SavedRoom};
 
 /// A backup's table with the revocations of later backups.
 pub struct Revoked {
@@ -72,9 +72,10 @@ impl Revoked {
         let shard_of = |room: RoomUid| conclave_placement::shard_of(room.slot, self.table.shard_count());
         // The rooms that have keys, and the end of their range of records, by its start.
         let mut wanted = BTreeMap::new();
-        let mut rooms = repository.rooms(newest);
-        while let Some(room) = rooms.try_next().await? {
-            let room = room.uid.parse()?;
+        let mut entries = repository.entries(newest);
+        while let Some(entry) = entries.try_next().await? {
+            let (Entry::Room(SavedRoom { uid, .. }) | Entry::TrashedRoom { uid }) = entry else { continue };
+            let room = uid.parse()?;
             let range = room_keys::range(shard_of(room), room);
             if tables.scan(&range.start, &range.end).next().is_some() {
                 wanted.insert(range.start, (range.end, room));
@@ -94,11 +95,75 @@ impl Revoked {
                 later.extend(records.map(|record| (record.key, record.value)));
             }
         }
-        for (_, room) in wanted.into_values() {
-            for operation in room_keys::later_ends(tables, &later, shard_of(room), room)? {
-                apply(tables, shard_of(room), operation)?;
-            }
-        }
+        wanted.into_values().try_for_each(|(_, room)| end_keys(tables, &later, shard_of(room), room))
+    }
+}
+
+/// Also changes a room in the trash, whose keys would otherwise return with it.
+fn end_keys(tables: &Tables<'_>, later: &BTreeMap<Bytes, Bytes>, shard: ShardId, room: RoomUid) -> Result<()> {
+    let reads = AsActive { tables, header: read::header_for_reading_withdrawn_room(tables, shard, room)? };
+    for operation in room_keys::later_ends(tables, later, shard, room)? {
+        let (_, mut writes) = run(&reads, shard, operation)?;
+        writes.retain(|(key, _)| reads.replaced(key).is_none());
+        tables.write(writes)?;
+    }
+    Ok(())
+}
+
+/// Shows a room in the trash to the state machine as an active one.
+struct AsActive<'a> {
+    tables: &'a Tables<'a>,
+    header: Option<(Vec<u8>, Bytes)>,
+}
+
+impl AsActive<'_> {
+    fn replaced(&self, key: &[u8]) -> Option<Bytes> {
+        self.header.as_ref().filter(|(own, _)| own == key).map(|(_, value)| value.clone())
+    }
+}
+
+impl TableReads for AsActive<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
+        self.replaced(key).map_or_else(|| self.tables.get(key), |header| Ok(Some(header)))
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8]) -> Pairs<'_> {
+        self.tables.scan(from, to)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_room::operation::{ChangeTrash, CreateRoom, CreateRoomKey, DeleteRoom};
+    use conclave_room::{Operation, Outcome, RoomKeyFormat, TrashChange, TrashTerms};
+    use conclave_storage::MemoryEngine;
+    use conclave_types::Slot;
+
+    use super::*;
+    use crate::restore::hold::apply;
+
+    #[test]
+    fn key_that_was_revoked_later_does_not_return_with_a_room_from_the_trash() -> Result<()> {
+        let (engine, shard, participant) = (MemoryEngine::default(), ShardId(0), "ada".parse()?);
+        let tables = Tables(&engine);
+        let play = |operation: Operation| apply(&tables, shard, operation).unwrap().remove(0);
+        let ((metadata, annotations), project, room) = (Default::default(), "default".parse()?, "lab".parse()?);
+        let create = CreateRoom { slot: Slot(1), project, room, metadata, annotations };
+        let Outcome::RoomCreated { room, .. } = play(create.into()) else { panic!("no room") };
+        let (role, scopes, ttl_ms, replace, invite, makers) = Default::default();
+        let format = RoomKeyFormat { prefix: "rk_".into(), short: true };
+        let key = CreateRoomKey { room, participant, role, scopes, format, ttl_ms, replace, invite, makers };
+        let Outcome::RoomKeyIssued { number, .. } = play(key.into()) else { panic!("no key") };
+        let deleter = "ada".parse()?;
+        let terms = TrashTerms { deleter, wall_time: Timestamp(1), period_ms: 9, max_bytes: u64::MAX, size_bytes: 0 };
+        let delete = DeleteRoom { trash: Some(terms.into()), ..DeleteRoom::erasing(room) };
+        let Outcome::RoomDeleted { revision } = play(delete.into()) else { panic!("not deleted") };
+
+        end_keys(&tables, &BTreeMap::new(), shard, room)?;
+        assert_eq!(read::revision(&tables, shard, room)?, None, "the room stays in the trash");
+        let change = TrashChange::Restore { participant: "ada".parse()?, new_path: None };
+        assert!(matches!(play(ChangeTrash { room, revision, change }.into()), Outcome::RoomUpdated { .. }));
+        assert!(read::room_key(&tables, shard, room, number)?.is_none());
         Ok(())
     }
 }

@@ -7,7 +7,10 @@ use conclave_types::{ContentId, FilePath, RoomUid, ShardId};
 
 use crate::codec::Record;
 use crate::keys::{Keys, Tag};
-use crate::{File, FilePart, Home, PartBody, TableError, TableReads, Upload, object_prefix, read};
+use crate::{
+    File, FileContent, FilePart, FilesHeader, Home, PartBody, RoomState, TableError, TableReads, TrashContent,
+    TrashEntry, Upload, object_prefix, read,
+};
 
 /// An object that a file or an upload needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +19,34 @@ pub struct NeededObject {
     /// Lacks the cluster's prefix.
     pub key: String,
     pub size_bytes: u32,
+}
+
+/// A record that says which content a room has, or can still get.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Owner {
+    /// The header of the files, with the newest id of content.
+    Header(ContentId),
+    /// A finished file, at its path or in the trash.
+    File(FilePath, FileContent),
+    Upload(FilePath, FileContent),
+}
+
+/// Decodes any record of a room's data, if it is an [`Owner`].
+pub fn owner(shard: ShardId, key: &[u8], value: Bytes) -> Result<Option<Owner>, TableError> {
+    let Ok((tag, _)) = Keys::new(shard).split_room_data_key(key) else { return Ok(None) };
+    Ok(if tag == Tag::FilesHeader as u8 {
+        Some(Owner::Header(FilesHeader::decode(value)?.last_id))
+    } else if tag == Tag::File as u8 {
+        file(shard, key, value).map(|(path, file)| Some(Owner::File(path, file.content)))?
+    } else if tag == Tag::Upload as u8 {
+        Upload::decode(value).map(|upload| Some(Owner::Upload(upload.path, upload.received)))?
+    } else if tag == Tag::Trash as u8
+        && let TrashContent::File(path, file) = TrashEntry::decode(value)?.content
+    {
+        Some(Owner::File(path, file.content))
+    } else {
+        None
+    })
 }
 
 /// Returns the keys of the files whose paths start with `prefix`.
@@ -44,21 +75,21 @@ pub fn content_of(shard: ShardId, key: &[u8]) -> Option<ContentId> {
     Some(ContentId(u64::from_be_bytes(*rest.first_chunk()?)))
 }
 
-/// Returns the objects of a room's files and uploads.
+/// Returns the objects of a room's files and uploads, also of those in the trash.
 pub fn needed_objects(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Result<Vec<NeededObject>, TableError> {
-    let mut needed = Vec::new();
-    let Some(view) = read::FilesView::open(reads, shard, room)? else { return Ok(needed) };
-    if view.header()?.object_bytes == 0 {
+    let (keys, mut needed) = (Keys::new(shard), Vec::new());
+    if read::room(reads, shard, room)?.is_none_or(|found| found.state == RoomState::Deleting) {
         return Ok(needed);
     }
-    let range = file_range(shard, room, "");
-    let files = reads.scan(&range.start, &range.end).map(|pair| {
+    // The header does not count the objects in the trash.
+    let has_objects = FilesHeader::load(reads, &keys, room)?.object_bytes > 0;
+    let tags = if has_objects { &[Tag::File, Tag::Upload, Tag::Trash][..] } else { &[Tag::Trash] };
+    let ranges = tags.iter().map(|tag| keys.room_key_range_with_tag(room, *tag));
+    for pair in ranges.flat_map(|range| reads.scan(&range.start, &range.end)) {
         let (key, value) = pair?;
-        file(shard, &key, value).map(|(path, file)| (path, file.content))
-    });
-    let uploads = view.uploads(ContentId(0), usize::MAX)?;
-    for found in files.chain(uploads.into_iter().map(|Upload { path, received, .. }| Ok((path, received)))) {
-        let (path, content) = found?;
+        let Some(Owner::File(path, content) | Owner::Upload(path, content)) = owner(shard, &key, value)? else {
+            continue;
+        };
         if content.home == Home::Embedded {
             continue;
         }
