@@ -44,6 +44,8 @@ files!(
     soak,
     sync,
     tables,
+    trash,
+    trash_commands,
     units,
     webhooks
 );

@@ -13,7 +13,7 @@ mod containers;
 mod context;
 mod credential;
 mod dev;
-mod duration;
+pub mod duration;
 mod events;
 mod files;
 mod history;
@@ -35,6 +35,7 @@ pub mod regroup;
 mod roles;
 mod room;
 mod room_keys;
+mod room_prefix;
 pub mod routes;
 mod runs;
 pub mod schedules;
@@ -47,6 +48,7 @@ mod sync;
 pub mod table;
 mod token;
 mod tools;
+mod trash;
 mod usage;
 pub mod webhooks;
 
@@ -54,7 +56,9 @@ use clap::{Parser, Subcommand};
 
 use crate::doctor::DoctorArgs;
 pub use archives::ArchivesCommand;
-pub use client::{ClientFlags, Labels, Output, Payload, Retention, RoomsCommand, WatchTopic};
+pub use client::{
+    ClientFlags, DeleteRoomsArgs, Labels, ListRoomsArgs, Output, Payload, Retention, RoomOrder, RoomsCommand, WatchTopic,
+};
 pub use commit::CommitArgs;
 pub use containers::{ContainerArgs, ContainerCommand, ImageCommand, RunContainerArgs, TagArgs};
 pub use context::{ConsoleArgs, ContextChange, ContextCommand};
@@ -98,10 +102,11 @@ pub use state::{
     KeySelectionArgs, ListEntriesArgs, PutEntryArgs, StateCommand, StateLimitsArgs, ValueSourceArgs, WriteOutputField,
 };
 pub use streams::{AppendArgs, ReadStreamArgs, StreamArgs, StreamsCommand};
-pub use sync::{DocumentArgs, RestoreTargetArgs, SyncCommand};
+pub use sync::{DocumentArgs, EditBlocksArgs, ReadBlocksArgs, RestoreTargetArgs, RichTextArgs, SyncCommand};
 pub use table::TableCommand;
 pub use token::{CreateToken, InspectToken, RestoreToken, RevokeToken, TokenCommand};
 pub use tools::{CallToolArgs, ToolsCommand};
+pub use trash::{PurgeFlag, PurgeTrashArgs, RestoreTrashArgs, TrashCommand, TrashFilterArgs, TrashKind, TrashSelection};
 pub use usage::{AuditFilter, QuotaCommand, QuotaSubject, UsageCommand};
 
 /// A self-hosted cluster of rooms.
@@ -142,6 +147,14 @@ pub enum Command {
         client: ClientFlags,
         #[command(subcommand)]
         command: RoomsCommand,
+    },
+    /// List, bring back and purge deleted rooms, documents, files, databases, tables and memories
+    #[command(after_help = trash::HELP)]
+    Trash {
+        #[command(flatten)]
+        client: ClientFlags,
+        #[command(subcommand)]
+        command: TrashCommand,
     },
     /// Inspect and limit the queues of one name in many rooms
     #[command(alias = "pool")]
@@ -205,7 +218,7 @@ pub enum Command {
         #[command(subcommand)]
         command: TokenCommand,
     },
-    /// Create, list and delete projects (needs the cluster token or an operator key)
+    /// Create, list, delete and restore projects (needs the cluster token or an operator key)
     #[command(after_help = project::CREDENTIAL_HELP)]
     Projects {
         #[command(flatten)]

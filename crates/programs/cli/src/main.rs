@@ -106,6 +106,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Completions { shell } => verbs::print::bytes(&grammar::completions(shell)),
         Command::Pools { client, command } => verbs::pools::run(&client, command).await,
         Command::Rooms { client, command } => verbs::run_rooms_command(&client, command).await,
+        Command::Trash { client, command } => Box::pin(verbs::trash::run(&client, command)).await,
         Command::Room { client, command } => verbs::run_room(&client, command).await,
         Command::Runs { client, command } => verbs::runs::run(&client, command).await,
         Command::Mailboxes { client, command } => Box::pin(verbs::mailboxes::run(&client, command)).await,

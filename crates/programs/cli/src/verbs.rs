@@ -20,6 +20,7 @@ pub mod schedules;
 pub mod services;
 pub mod status;
 pub mod token;
+pub mod trash;
 pub mod usage;
 pub mod webhooks;
 
@@ -53,6 +54,7 @@ mod state;
 mod streams;
 mod table;
 mod tools;
+mod undo;
 
 use anyhow::Result;
 

@@ -46,10 +46,12 @@ impl<'a> Importer<'a> {
     /// Starts an import into `room`, or a fork of `source`.
     pub async fn begin(client: &'a Client, room: &str, source: Option<&str>) -> Result<Self> {
         let source = source.map(|source| format!("rooms/{source}")).unwrap_or_default();
-        let created = client
-            .call(v1::CreateRoomImportRequest { parent: format!("rooms/{room}"), source, ..Default::default() })
-            .await?;
-        Ok(Importer { client, import: created.room_import.unwrap_or_default() })
+        let request = v1::CreateRoomImportRequest { parent: format!("rooms/{room}"), source, ..Default::default() };
+        Importer::create(client, request).await
+    }
+
+    pub async fn create(client: &'a Client, request: v1::CreateRoomImportRequest) -> Result<Self> {
+        Ok(Importer { client, import: client.call(request).await?.room_import.unwrap_or_default() })
     }
 
     pub async fn write(&mut self, data: Bytes) -> Result<&RoomImport> {

@@ -12,8 +12,8 @@ use conclave_types::RoomName;
 use conclave_types::limits::{MAX_LOG_BYTES_RANGE, MAX_MESSAGES_RANGE};
 use conclave_types::text::trim_invisible;
 
-use super::duration;
 use super::events::FollowArgs;
+use super::{PurgeFlag, duration, room_prefix};
 
 const NO_TOKEN: &str = "no token: give --token or set CONCLAVE_TOKEN, or store one with `conclave context create`";
 
@@ -109,21 +109,8 @@ pub enum RoomsCommand {
     },
     /// Show one room
     Get { room: RoomName },
-    /// List the project's rooms
-    List {
-        /// Number of rooms to fetch per request, 1 to 1000; the command still lists all rooms
-        #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000))]
-        page_size: u32,
-        /// List only rooms whose name starts with this text
-        #[arg(long, value_name = "TEXT")]
-        prefix: Option<String>,
-        /// List only rooms whose name contains this text
-        #[arg(long, value_name = "TEXT")]
-        contains: Option<String>,
-        /// List only rooms that have this annotation; may be repeated
-        #[arg(long = "annotation", value_name = "KEY[=VALUE]")]
-        annotations: Vec<String>,
-    },
+    /// List the rooms that the token covers
+    List(ListRoomsArgs),
     /// Replace a room's metadata, annotations or message retention
     Update {
         room: RoomName,
@@ -135,13 +122,12 @@ pub enum RoomsCommand {
         #[arg(long, value_parser = parse_etag)]
         etag: Option<String>,
     },
-    /// Delete a room and all its contents
-    Delete {
-        room: RoomName,
-        /// Delete only if the room's current etag equals this value
-        #[arg(long, value_parser = parse_etag)]
-        etag: Option<String>,
-    },
+    /// Move a room with all its contents to the trash, or all rooms with a prefix
+    Delete(DeleteRoomsArgs),
+    /// Refuse the deletion of a room; its contents can still be changed and deleted
+    Lock { room: RoomName },
+    /// Allow the deletion of a locked room again (needs the scope `purge`)
+    Unlock { room: RoomName },
     #[command(flatten)]
     Archives(super::ArchivesCommand),
     /// Follow what happens in a room: documents, messages, queues, state, files and participants
@@ -153,6 +139,60 @@ pub enum RoomsCommand {
         #[command(flatten)]
         follow: FollowArgs,
     },
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct ListRoomsArgs {
+    /// Number of rooms to fetch per request, 1 to 1000; the command still lists all rooms
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    pub page_size: u32,
+    /// List only rooms whose name starts with this text, or those of a group such as Org:42/
+    #[arg(long, value_name = "TEXT", value_parser = room_prefix::filter)]
+    pub prefix: Option<String>,
+    /// List only rooms whose name contains this text
+    #[arg(long, value_name = "TEXT")]
+    pub contains: Option<String>,
+    /// List only rooms that have this annotation; may be repeated
+    #[arg(long = "annotation", value_name = "KEY[=VALUE]")]
+    pub annotations: Vec<String>,
+    /// Order of the rooms [default: any, and with --follow by name]
+    #[arg(long, value_enum)]
+    pub order: Option<RoomOrder>,
+    /// List at most this many rooms
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+    pub limit: Option<u32>,
+    /// Print the list again after each change, with up to 1000 rooms; as JSON, one array per line
+    #[arg(long)]
+    pub follow: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum RoomOrder {
+    /// By name
+    Name,
+    /// By the id from which a library has derived the name
+    Id,
+    /// The latest change first
+    Activity,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct DeleteRoomsArgs {
+    /// Name of the room
+    #[arg(required_unless_present = "prefix")]
+    pub room: Option<RoomName>,
+    /// Delete only if the room's current etag equals this value
+    #[arg(long, value_parser = parse_etag)]
+    pub etag: Option<String>,
+    #[command(flatten)]
+    pub mode: PurgeFlag,
+    /// Delete the unlocked rooms whose names start with this text, or those of a group such as Org:42/
+    #[arg(long, value_name = "TEXT", value_parser = room_prefix::required)]
+    #[arg(requires = "yes", conflicts_with_all = ["room", "etag", "purge"])]
+    pub prefix: Option<String>,
+    /// Confirm the deletion of all rooms with --prefix
+    #[arg(long)]
+    pub yes: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -43,7 +43,7 @@ pub enum FilesCommand {
         #[arg(long)]
         overwrite: bool,
     },
-    /// Delete a file or a folder; also succeeds if it is absent
+    /// Move a file or a folder to the trash; also succeeds if it is absent
     Delete {
         room: RoomName,
         #[arg(value_parser = place)]
@@ -51,6 +51,8 @@ pub enum FilesCommand {
         /// Allow PATH to be a folder, and delete all files below it
         #[arg(long, short)]
         recursive: bool,
+        #[command(flatten)]
+        mode: super::PurgeFlag,
     },
     /// Follow the writes, moves and deletions of files
     Watch {

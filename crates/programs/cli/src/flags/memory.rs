@@ -26,8 +26,13 @@ pub enum MemoryCommand {
     },
     /// Print the datasets of a memory
     Get(MemoryArgs),
-    /// Delete a memory
-    Delete(MemoryArgs),
+    /// Move a memory to the trash
+    Delete {
+        #[command(flatten)]
+        target: MemoryArgs,
+        #[command(flatten)]
+        mode: super::PurgeFlag,
+    },
     /// Remember texts, images, files or the rows of a table
     Ingest(Box<IngestArgs>),
     /// Print the entities that fit a question best

@@ -49,8 +49,13 @@ pub enum SqlCommand {
         /// File to create; it must not exist
         file: PathBuf,
     },
-    /// Delete a database
-    Delete(DatabaseArgs),
+    /// Move a database to the trash
+    Delete {
+        #[command(flatten)]
+        target: DatabaseArgs,
+        #[command(flatten)]
+        mode: super::PurgeFlag,
+    },
 }
 
 #[derive(Debug, Clone, Args)]

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use conclave_types::{DocumentPath, RoomName};
 use prost_types::Timestamp;
 
+use super::client::parse_key_value_pair;
 use super::events::FollowArgs;
 use super::moment::moment;
 
@@ -91,6 +92,10 @@ pub enum SyncCommand {
         /// the name of a Yjs root type, here "board". The root type need not exist yet
         patch: String,
     },
+    /// Show a document of Tiptap or ProseMirror as Markdown
+    Markdown(ReadBlocksArgs),
+    /// Insert, replace or delete blocks of a document of Tiptap or ProseMirror; appends unless a place is given
+    Edit(EditBlocksArgs),
     /// List the versions of a document, the newest first
     Versions(DocumentArgs),
     /// Save a document's current content as a version
@@ -141,8 +146,74 @@ pub enum SyncCommand {
         /// The new path
         new_document: DocumentPath,
     },
-    /// Delete a document
-    Delete(DocumentArgs),
+    /// Move a document to the trash
+    Delete {
+        #[command(flatten)]
+        target: DocumentArgs,
+        #[command(flatten)]
+        mode: super::PurgeFlag,
+    },
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct RichTextArgs {
+    #[command(flatten)]
+    pub target: DocumentArgs,
+    /// Name of the document's Yjs root type
+    #[arg(long, default_value = "default")]
+    pub root: String,
+    /// The editor's name for a node or mark of Tiptap, such as bold=strong or image=image; may be repeated
+    #[arg(long = "name", value_name = "KEY=NAME", value_parser = parse_key_value_pair)]
+    pub schema: Vec<(String, String)>,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct ReadBlocksArgs {
+    #[command(flatten)]
+    pub text: RichTextArgs,
+    /// Show each block's id above it
+    #[arg(long)]
+    pub ids: bool,
+    /// Show the document at this version
+    #[arg(long)]
+    pub version: Option<u64>,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct EditBlocksArgs {
+    #[command(flatten)]
+    pub text: RichTextArgs,
+    /// The blocks as Markdown; put -- before Markdown that begins with a hyphen
+    #[arg(required_unless_present_any = ["file", "delete"], conflicts_with_all = ["file", "delete"])]
+    pub markdown: Option<String>,
+    /// A file that holds the Markdown; - means standard input
+    #[arg(long, value_name = "FILE", conflicts_with = "delete")]
+    pub file: Option<PathBuf>,
+    #[command(flatten)]
+    pub place: BlockPlaceArgs,
+    /// Fail unless the block, or else the document, has this Markdown
+    #[arg(long, value_name = "MARKDOWN", allow_hyphen_values = true)]
+    pub expected: Option<String>,
+}
+
+#[derive(Debug, Clone, Args)]
+#[group(multiple = false)]
+pub struct BlockPlaceArgs {
+    /// Insert before the block with this id, as `markdown --ids` shows it
+    #[arg(long, value_name = "ID")]
+    pub before: Option<String>,
+    /// Insert after this block
+    #[arg(long, value_name = "ID")]
+    pub after: Option<String>,
+    /// Replace this block
+    #[arg(long, value_name = "ID")]
+    pub replace: Option<String>,
+    /// Delete this block
+    #[arg(long, value_name = "ID")]
+    pub delete: Option<String>,
+    /// Replace the whole document, and change only what differs
+    #[arg(long)]
+    pub replace_all: bool,
 }
 
 #[derive(Debug, Clone, Args)]

@@ -17,8 +17,13 @@ pub enum TableCommand {
     List(BranchArgs),
     /// Print the columns and indexes of a table
     Get(TableArgs),
-    /// Delete a table with all its versions
-    Drop(TableArgs),
+    /// Move a table with all its versions to the trash
+    Drop {
+        #[command(flatten)]
+        target: TableArgs,
+        #[command(flatten)]
+        mode: super::PurgeFlag,
+    },
     /// Rename a table
     Rename {
         #[command(flatten)]
@@ -129,12 +134,14 @@ pub enum BranchCommand {
         /// Name of the room
         room: RoomName,
     },
-    /// Delete a branch with its tables
+    /// Delete a branch, and move its tables to the trash
     Delete {
         /// Name of the room
         room: RoomName,
         /// Name of the branch
         name: String,
+        #[command(flatten)]
+        mode: super::PurgeFlag,
     },
 }
 

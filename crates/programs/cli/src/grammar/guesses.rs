@@ -38,7 +38,9 @@ pub(super) const SHORTCUTS: &[(&str, &str, &str)] = &[
     ("room", "runs|run", "runs"),
     ("room", "schedules|schedule", "schedules"),
     ("room", "services|service", "services"),
+    ("room", "trash", "trash"),
     ("room", "webhooks|webhook", "webhooks"),
+    ("rooms", "restore|undelete", "trash restore"),
     // `create` never replaces.
     ("room files", "create", "room files put --if-absent"),
     ("room secrets", "create", "room secrets put --if-version=0"),

@@ -12,7 +12,7 @@ pub(super) const GROUPS: &[(&str, &[Group])] = &[
         "",
         &[
             ("Start", "dev console context completions version"),
-            ("Rooms and their data", "rooms room pools"),
+            ("Rooms and their data", "rooms room pools trash"),
             ("Automation", "schedules webhooks mailboxes services runs routes mesh parc"),
             ("Access", "token keys participants revocations providers"),
             ("Tenants", "projects quota usage model-usage audit"),

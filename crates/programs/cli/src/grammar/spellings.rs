@@ -64,6 +64,7 @@ pub(super) const ALIASES: &[(&str, &[&str])] = &[
     ("token", &["tokens"]),
     ("token inspect", &["get"]),
     ("token revoke", &["delete"]),
+    ("trash restore", &["undelete"]),
     ("webhooks", &["webhook"]),
 ];
 

@@ -78,7 +78,7 @@ const VERBS: &[(&str, &str)] = &[
     ("parc", ""),
     ("participants", "list watch"),
     ("pools", "list get update"),
-    ("projects", "list create delete"),
+    ("projects", "list get create update delete"),
     ("providers", "list update delete"),
     ("quota", "list update delete"),
     ("regroup", ""),
@@ -107,13 +107,14 @@ const VERBS: &[(&str, &str)] = &[
     ("schedules", "list get create update delete"),
     ("services", "list get create update delete"),
     ("token", "get create delete"),
+    ("trash", "list"),
     ("webhooks", "list get create update delete"),
     ("webhooks incoming", "list get create update delete"),
 ];
 
 /// Names of groups that have no other number.
-const UNCOUNTABLE: [&str; 9] =
-    ["cluster-token", "doctor", "history", "incoming", "messaging", "parc", "regroup", "sql", "state"];
+const UNCOUNTABLE: [&str; 10] =
+    ["cluster-token", "doctor", "history", "incoming", "messaging", "parc", "regroup", "sql", "state", "trash"];
 
 fn other_number(noun: &str) -> String {
     match noun {
@@ -204,6 +205,8 @@ fn guess_or_released_spelling_means_the_same_as_the_shown_one() {
         ("room --address http://a:1 -o json list", "rooms list --address http://a:1 --output json"),
         ("-ojson --token list room list", "rooms list --token list --output json"),
         ("room schedules list lab", "schedules list lab"),
+        ("room trash list --room lab", "trash list lab"),
+        ("rooms restore lab", "trash restore lab"),
         ("usage list 2030", "usage 2030"),
         ("webhooks get lab hook", "webhooks get hook --room lab"),
         ("webhooks create --url http://a lab hook", "webhooks create hook --room lab --url http://a"),

@@ -36,11 +36,16 @@ pub async fn run(client: &Client, output: Output, command: ArchivesCommand) -> R
             return Ok(());
         }
     };
+    print::records(output, &COLUMNS, &[record(&finish(importer).await?)])
+}
+
+/// Waits until the room exists, and prints the warnings.
+pub async fn finish(importer: Importer<'_>) -> Result<RoomImport> {
     let import = importer.finish(|import| show_progress(import.size_bytes)).await?;
     for warning in &import.warnings {
         writeln!(io::stderr(), "warning: {}", warning.replace(char::is_control, " "))?;
     }
-    print::records(output, &COLUMNS, &[record(&import)])
+    Ok(import)
 }
 
 /// The file gets its name only when it is complete, and only its owner may read it.

@@ -9,13 +9,18 @@ use anyhow::{Context, Result};
 use conclave_client::Client;
 use conclave_proto::v1;
 
+use super::undo::Deletions;
 use super::{payload, print};
 use crate::flags::{CommitArgs, Output};
 
 pub async fn run(client: &Client, output: Output, commit: &CommitArgs) -> Result<()> {
     let request = read_request(commit)?;
-    let writes = request.writes.clone();
+    let (parent, writes) = (request.parent.clone(), request.writes.clone());
     let response = client.commit(request).await?;
+    // No other participant's change lies between the writes of a commit, so the paths are not needed.
+    let mut deletions = Deletions::default();
+    response.results.iter().for_each(|result| deletions.add(&result.trash_id, ""));
+    deletions.offer(client, &parent).await;
     print::text(&format::result(output, &writes, &response)?)
 }
 

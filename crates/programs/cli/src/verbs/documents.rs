@@ -1,6 +1,7 @@
 //! Implements `conclave room documents …`.
 
 mod grep;
+mod markdown;
 mod validate;
 mod versions;
 
@@ -52,6 +53,8 @@ pub async fn run(client: &Client, output: Output, command: SyncCommand) -> Resul
             let revision = client.patch_document(request).await?.revision;
             print_document_revision(output, target.document.as_str(), revision)
         }
+        SyncCommand::Markdown(arguments) => markdown::read(client, output, arguments).await,
+        SyncCommand::Edit(arguments) => markdown::edit(client, output, arguments).await,
         SyncCommand::Versions(target) => versions::list(client, output, &target).await,
         SyncCommand::Save { target, label } => versions::save(client, output, &target, label).await,
         SyncCommand::Diff { target, from, to } => versions::diff(client, output, &target, from, to).await,
@@ -64,9 +67,10 @@ pub async fn run(client: &Client, output: Output, command: SyncCommand) -> Resul
             let revision = client.rename_document(request).await?.revision;
             print_document_revision(output, new_document.as_str(), revision)
         }
-        SyncCommand::Delete(target) => {
-            let request = v1::DeleteDocumentRequest { name: name(&target), ..Default::default() };
-            let revision = client.delete_document(request).await?.revision;
+        SyncCommand::Delete { target, mode } => {
+            let request = v1::DeleteDocumentRequest { name: name(&target), purge: mode.purge, ..Default::default() };
+            let v1::DeleteDocumentResponse { revision, trash_id } = client.delete_document(request).await?;
+            super::undo::offer_entry(&rooms::name(&target.room), &trash_id);
             print_document_revision(output, target.document.as_str(), revision)
         }
     }

@@ -115,6 +115,8 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
         ErrorReason::SecretLimit => "delete secrets with `conclave room secrets delete`",
         ErrorReason::RoomNotFound => "create the room with `conclave rooms create`",
         ErrorReason::RoomExists | ErrorReason::DocumentExists => "choose another name, or use what is there",
+        ErrorReason::TrashEntryNotFound => "see `conclave trash list`, or `conclave projects list --deleted`",
+        ErrorReason::DeletionLocked => "remove the lock with `conclave rooms unlock` or `conclave projects unlock`",
         ErrorReason::EtagMismatch => "read the room again and decide again",
         ErrorReason::QueueNotFound => {
             "create the queue with `conclave room queue create`, send an item to it, or leave --no-create out"
@@ -130,6 +132,9 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
         ErrorReason::VersionNotFound => "see what there is with `conclave room documents versions`",
         ErrorReason::VersionLimit => "delete versions with `conclave room documents delete-version`",
         ErrorReason::PatchTestFailed => "read the document again and patch what it holds now",
+        ErrorReason::BlockNotFound | ErrorReason::BlockChanged => {
+            "read the blocks again with `conclave room documents markdown --ids`"
+        }
         ErrorReason::NeedSync => "open the document and push what its state vector lacks",
         ErrorReason::EntryNotFound => "look for the key in `conclave room state list`",
         ErrorReason::ConditionFailed => "read the data again, such as with `conclave room state get`, and decide again",

@@ -39,8 +39,10 @@ pub async fn run(flags: &ClientFlags, command: FilesCommand) -> Result<()> {
             let template = v1::MoveFileRequest { overwrite, ..Default::default() };
             manage::move_files(&remote(&room), output, &from, &to, template).await
         }
-        FilesCommand::Delete { room, path, recursive: true } => manage::delete_all(&remote(&room), output, &path).await,
-        FilesCommand::Delete { room, path, .. } => manage::delete_one(&remote(&room), output, &path).await,
+        FilesCommand::Delete { room, path, recursive: true, mode } => {
+            manage::delete_all(&remote(&room), output, &path, mode).await
+        }
+        FilesCommand::Delete { room, path, mode, .. } => manage::delete_one(&remote(&room), output, &path, mode).await,
         FilesCommand::Uploads { room, delete } => manage::uploads(&remote(&room), output, delete).await,
         FilesCommand::Limits(arguments) => manage::limits(&remote(&arguments.room), output, &arguments).await,
         FilesCommand::Url { room, path, ttl, write, max_bytes, once } => {

@@ -9,7 +9,7 @@ use conclave_proto::v1;
 use conclave_types::markup::Markup;
 use serde_json::{Value, json};
 
-use super::{access_output, body, payload, print, rooms};
+use super::{access_output, body, payload, print, rooms, undo};
 use crate::flags::{ForgetArgs, IngestArgs, MemoryArgs, MemoryCommand, Output};
 
 /// Bounds of one call of an import.
@@ -35,8 +35,9 @@ pub async fn run(client: &Client, output: Output, command: MemoryCommand) -> Res
                 .map(|set| vec![json!(set.dataset), json!(set.record_count), json!(set.properties)]);
             access_output::list(output, &["dataset", "records", "properties"], records)
         }
-        MemoryCommand::Delete(target) => {
-            client.call(v1::DeleteMemoryRequest { name: name(&target), ..Default::default() }).await?;
+        MemoryCommand::Delete { target, mode } => {
+            let request = v1::DeleteMemoryRequest { name: name(&target), purge: mode.purge, ..Default::default() };
+            undo::offer_entry(&rooms::name(&target.room), &client.call(request).await?.trash_id);
             access_output::one(output, &["name", "deleted"], vec![json!(target.memory), json!(true)])
         }
         MemoryCommand::Ingest(arguments) => ingest(client, output, *arguments).await,

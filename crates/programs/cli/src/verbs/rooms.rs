@@ -1,5 +1,8 @@
 //! Implements `conclave rooms …`.
 
+mod delete;
+mod list;
+
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
@@ -10,10 +13,8 @@ use conclave_types::limits::{DEFAULT_MAX_LOG_BYTES, DEFAULT_MAX_MESSAGES};
 use serde_json::{Value, json};
 
 use super::events::{self, RECONNECT_FOR};
-use super::print;
+use super::{access_output, print};
 use crate::flags::{FollowArgs, Labels, Output, Retention, RoomsCommand, WatchTopic};
-
-const COLUMNS: [&str; 6] = ["name", "uid", "etag", "revision", "metadata", "annotations"];
 
 pub async fn run(client: &Client, output: Output, command: RoomsCommand) -> Result<()> {
     let rooms = match command {
@@ -22,27 +23,22 @@ pub async fn run(client: &Client, output: Output, command: RoomsCommand) -> Resu
             let request = v1::GetRoomRequest { name: name(&room), ..Default::default() };
             vec![client.get_room(request).await?.room.context("the answer has no room")?]
         }
-        RoomsCommand::List { page_size, prefix, contains, annotations } => {
-            let (name_prefix, name_contains) = (prefix.unwrap_or_default(), contains.unwrap_or_default());
-            let request =
-                v1::ListRoomsRequest { page_size, name_prefix, name_contains, annotations, ..Default::default() };
-            let listed = list(client, request).await?;
-            print::records(output, &COLUMNS, &listed.rooms.iter().map(record).collect::<Vec<_>>())?;
-            return check_whole(&listed.unreachable);
-        }
+        RoomsCommand::List(arguments) => return Box::pin(list::run(client, output, arguments)).await,
         RoomsCommand::Summary { problems } => return summarize(client, output, problems).await,
         RoomsCommand::Update { room, labels, retention, etag } => {
             vec![update(client, &room, labels, &retention, etag).await?]
         }
-        RoomsCommand::Delete { room, etag } => {
-            let etag = etag.unwrap_or_default();
-            client.delete_room(v1::DeleteRoomRequest { name: name(&room), etag, ..Default::default() }).await?;
-            return Ok(());
+        RoomsCommand::Delete(arguments) => return Box::pin(delete::run(client, output, arguments)).await,
+        RoomsCommand::Lock { room } => {
+            vec![lock(client, v1::LockRoomRequest { name: name(&room), ..Default::default() }).await?]
+        }
+        RoomsCommand::Unlock { room } => {
+            vec![lock(client, v1::LockRoomRequest { name: name(&room), unlock: true, ..Default::default() }).await?]
         }
         RoomsCommand::Watch { room, topics, follow } => return watch(client, output, &room, &topics, &follow).await,
         RoomsCommand::Archives(command) => return Box::pin(super::archives::run(client, output, command)).await,
     };
-    print::records(output, &COLUMNS, &rooms.iter().map(record).collect::<Vec<_>>())
+    print_rooms(output, &rooms)
 }
 
 async fn create(client: &Client, room: &RoomName, labels: Labels) -> Result<v1::Room> {
@@ -55,19 +51,8 @@ async fn create(client: &Client, room: &RoomName, labels: Labels) -> Result<v1::
     client.create_room(request).await?.room.context("the answer has no room")
 }
 
-/// Joins all pages. The caller must pass the result's `unreachable` to [`check_whole`].
-async fn list(client: &Client, mut request: v1::ListRoomsRequest) -> Result<v1::ListRoomsResponse> {
-    request.return_partial_success = true;
-    let mut all = v1::ListRoomsResponse::default();
-    loop {
-        let page = client.list_rooms(request.clone()).await?;
-        all.rooms.extend(page.rooms);
-        all.unreachable.extend(page.unreachable);
-        request.page_token = page.next_page_token;
-        if request.page_token.is_empty() {
-            return Ok(all);
-        }
-    }
+async fn lock(client: &Client, request: v1::LockRoomRequest) -> Result<v1::Room> {
+    client.call(request).await?.room.context("the answer has no room")
 }
 
 /// Fails a command after it has printed a partial answer, so that no script takes that for the whole.
@@ -89,8 +74,9 @@ async fn summarize(client: &Client, output: Output, problems_only: bool) -> Resu
         }
     };
     let mut rows = Vec::new();
-    let listed = list(client, v1::ListRoomsRequest { with_summary: true, problems_only, ..Default::default() }).await?;
-    for room in listed.rooms {
+    let request = v1::ListRoomsRequest { with_summary: true, problems_only, ..Default::default() };
+    let (rooms, unreachable) = list::read(client, request, None).await?;
+    for room in rooms {
         let summary = room.summary.context("the answer has no summary")?;
         rows.push(vec![
             json!(room.name.trim_start_matches("rooms/")),
@@ -101,7 +87,7 @@ async fn summarize(client: &Client, output: Output, problems_only: bool) -> Resu
         ]);
     }
     print::records(output, &["name", "bytes", "participants", "last_activity", "problems"], &rows)?;
-    check_whole(&listed.unreachable)
+    check_whole(&unreachable)
 }
 
 /// Updates a room, replacing only the fields whose flags were given.
@@ -171,13 +157,29 @@ pub fn name(room: &RoomName) -> String {
     format!("rooms/{room}")
 }
 
-fn record(room: &v1::Room) -> Vec<Value> {
-    vec![
-        json!(room.name),
-        json!(room.uid),
-        json!(room.etag),
-        json!(room.revision),
-        json!(room.metadata),
-        json!(room.annotations),
-    ]
+fn print_rooms(output: Output, rooms: &[v1::Room]) -> Result<()> {
+    let (columns, records) = table(output, rooms);
+    print::records(output, &columns, &records)
+}
+
+/// Returns the columns and the records. Only an ordered list knows the activity, and a table shows locks if any exist.
+fn table(output: Output, rooms: &[v1::Room]) -> (Vec<&'static str>, Vec<Vec<Value>>) {
+    let shows_activity = rooms.iter().any(|room| room.activity_time.is_some());
+    let shows_lock = output == Output::Json || rooms.iter().any(|room| room.locked);
+    let mut columns = vec!["name", "uid", "etag", "revision", "metadata", "annotations"];
+    columns.extend(shows_lock.then_some("locked").into_iter().chain(shows_activity.then_some("activity_time")));
+    let record = |room: &v1::Room| {
+        let mut record = vec![
+            json!(room.name),
+            json!(room.uid),
+            json!(room.etag),
+            json!(room.revision),
+            json!(room.metadata),
+            json!(room.annotations),
+        ];
+        record.extend(shows_lock.then(|| json!(room.locked)));
+        record.extend(shows_activity.then(|| access_output::time(room.activity_time)));
+        record
+    };
+    (columns, rooms.iter().map(record).collect())
 }

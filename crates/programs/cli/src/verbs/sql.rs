@@ -12,7 +12,7 @@ use conclave_proto::v1::{self, Database};
 use serde_json::{Value, json};
 
 use super::imports::{format_of, print_report};
-use super::{access_output, rooms};
+use super::{access_output, rooms, undo};
 use crate::flags::{DatabaseArgs, Output, SqlCommand};
 
 const COLUMNS: [&str; 3] = ["name", "size_bytes", "create_time"];
@@ -47,8 +47,9 @@ pub async fn run(client: &Client, output: Output, command: SqlCommand) -> Result
             let size_bytes = backup(client, &target, &file).await?;
             access_output::one(output, &COLUMNS[..2], vec![json!(target.database), json!(size_bytes)])
         }
-        SqlCommand::Delete(target) => {
-            client.call(v1::DeleteDatabaseRequest { name: name(&target), ..Default::default() }).await?;
+        SqlCommand::Delete { target, mode } => {
+            let request = v1::DeleteDatabaseRequest { name: name(&target), purge: mode.purge, ..Default::default() };
+            undo::offer_entry(&rooms::name(&target.room), &client.call(request).await?.trash_id);
             access_output::one(output, &["name", "deleted"], vec![json!(target.database), json!(true)])
         }
     }

@@ -10,7 +10,7 @@ use conclave_proto::v1::table_index::{Kind, Metric};
 use serde_json::json;
 
 use super::access_output::{self, time};
-use super::rooms;
+use super::{rooms, undo};
 use crate::flags::table::{BranchArgs, BranchCommand, IndexArgs, TableArgs};
 use crate::flags::{Output, TableCommand};
 
@@ -18,9 +18,10 @@ pub async fn run(client: &Client, output: Output, command: TableCommand) -> Resu
     match command {
         TableCommand::List(place) => list(client, output, place).await,
         TableCommand::Get(target) => describe(client, output, &target).await,
-        TableCommand::Drop(target) => {
+        TableCommand::Drop { target, mode } => {
             let (name, branch) = locate(&target);
-            client.call(v1::DeleteTableRequest { name, branch, ..Default::default() }).await?;
+            let request = v1::DeleteTableRequest { name, branch, purge: mode.purge, ..Default::default() };
+            undo::offer_entry(&rooms::name(&target.place.room), &client.call(request).await?.trash_id);
             access_output::one(output, &["name", "deleted"], vec![json!(target.table), json!(true)])
         }
         TableCommand::Rename { target, new_table } => {
@@ -122,9 +123,10 @@ async fn branches(client: &Client, output: Output, namespace: String, command: B
                 .await?;
             access_output::one(output, &["branch"], vec![json!(name)])
         }
-        BranchCommand::Delete { room, name } => {
-            let (parent, branch) = (rooms::name(&room), name.clone());
-            client.call(v1::DeleteTableBranchRequest { parent, branch, namespace, ..Default::default() }).await?;
+        BranchCommand::Delete { room, name, mode } => {
+            let (parent, branch, purge) = (rooms::name(&room), name.clone(), mode.purge);
+            let request = v1::DeleteTableBranchRequest { parent, branch, namespace, purge, ..Default::default() };
+            undo::around_tables(client, &rooms::name(&room), client.call(request)).await?;
             access_output::one(output, &["branch", "deleted"], vec![json!(name), json!(true)])
         }
         BranchCommand::List { room } => {

@@ -9,8 +9,9 @@ use serde_json::json;
 
 use super::remote::Remote;
 use super::{last_name, print_files};
-use crate::flags::{FileLimitsArgs, Output, Place};
+use crate::flags::{FileLimitsArgs, Output, Place, PurgeFlag};
 use crate::verbs::access_output::{self, time};
+use crate::verbs::undo::Deletions;
 
 pub async fn list(remote: &Remote, output: Output, place: &Place, delimiter: &str) -> Result<()> {
     if let Some(file) = remote.file_at(place).await? {
@@ -39,22 +40,22 @@ pub async fn move_files(
     // When `a/` moves up, `a/a/b` takes the path of `a/b`, which must have left by then.
     files.sort_by_key(|file| file.path.len());
     let moves = files.iter().map(|file| Kind::MoveFile(request(&file.path, file.path.replacen(&old, &new, 1))));
-    commit_all(remote, moves.collect()).await?;
+    commit_all(remote, moves.collect(), &mut Vec::new()).await?;
     print_count(output, "moved", files.len())
 }
 
-pub async fn delete_one(remote: &Remote, output: Output, place: &Place) -> Result<()> {
+pub async fn delete_one(remote: &Remote, output: Output, place: &Place, mode: PurgeFlag) -> Result<()> {
     match remote.file_at(place).await? {
-        Some(file) => delete(remote, output, &[file]).await,
+        Some(file) => delete(remote, output, &[file], mode).await,
         None if remote.is_folder(place).await? => bail!("the path is a folder: add --recursive to delete its files"),
         None => print_count(output, "deleted", 0),
     }
 }
 
-pub async fn delete_all(remote: &Remote, output: Output, place: &Place) -> Result<()> {
+pub async fn delete_all(remote: &Remote, output: Output, place: &Place, mode: PurgeFlag) -> Result<()> {
     match remote.file_at(place).await? {
-        Some(file) => delete(remote, output, &[file]).await,
-        None => delete(remote, output, &remote.list(&place.prefix(), "").await?.files).await,
+        Some(file) => delete(remote, output, &[file], mode).await,
+        None => delete(remote, output, &remote.list(&place.prefix(), "").await?.files, mode).await,
     }
 }
 
@@ -101,19 +102,24 @@ pub async fn limits(remote: &Remote, output: Output, given: &FileLimitsArgs) -> 
     access_output::fields(output, &fields)
 }
 
-async fn delete(remote: &Remote, output: Output, files: &[v1::File]) -> Result<()> {
-    let request = |file: &v1::File| v1::DeleteFileRequest { name: remote.name(&file.path), ..Default::default() };
-    commit_all(remote, files.iter().map(request).map(Kind::DeleteFile).collect()).await?;
+async fn delete(remote: &Remote, output: Output, files: &[v1::File], PurgeFlag { purge }: PurgeFlag) -> Result<()> {
+    let request =
+        |file: &v1::File| v1::DeleteFileRequest { name: remote.name(&file.path), purge, ..Default::default() };
+    let (mut results, mut deletions) = (Vec::new(), Deletions::default());
+    let outcome = commit_all(remote, files.iter().map(request).map(Kind::DeleteFile).collect(), &mut results).await;
+    results.iter().zip(files).for_each(|(result, file)| deletions.add(&result.trash_id, &file.path));
+    deletions.offer(&remote.client, &remote.room).await;
+    outcome?;
     print_count(output, "deleted", files.len())
 }
 
-/// Applies the writes in order, in as few commits as possible.
-async fn commit_all(remote: &Remote, writes: Vec<Kind>) -> Result<()> {
+/// Applies the writes in order, in as few commits as possible. After a failure, `results` has those that were applied.
+async fn commit_all(remote: &Remote, writes: Vec<Kind>, results: &mut Vec<v1::WriteResult>) -> Result<()> {
     for (index, chunk) in writes.chunks(MAX_COMMIT_WRITES).enumerate() {
         let chunk = chunk.iter().map(|kind| v1::CommitWrite { kind: Some(kind.clone()) }).collect();
         let request = v1::CommitRequest { parent: remote.room.clone(), writes: chunk, ..Default::default() };
         let progress = || format!("stopped after {} of {} files", index * MAX_COMMIT_WRITES, writes.len());
-        remote.client.call_with_retries(request).await.with_context(progress)?;
+        results.extend(remote.client.call_with_retries(request).await.with_context(progress)?.results);
     }
     Ok(())
 }

@@ -19,9 +19,10 @@ mod view;
 use std::pin::pin;
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 use conclave_client::ClientError;
 use conclave_proto::v1::ErrorReason;
+use parking_lot::Mutex;
 use tonic::Code;
 
 pub use self::mounted::open_mounted;
@@ -32,6 +33,7 @@ use super::progress;
 use super::remote::Remote;
 use crate::flags::{Output, SyncFilesArgs};
 use crate::roles::shutdown_signal;
+use crate::verbs::undo::Deletions;
 
 /// Limit for the pause of `--follow`, which doubles after each failed pass.
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
@@ -45,6 +47,8 @@ struct Syncer {
     state_folder: Folder,
     /// `None` before the first pass, and after one that has failed as a whole.
     view: Option<View>,
+    /// The deletions in the room for which no undo has been offered.
+    deletions: Mutex<Deletions>,
 }
 
 pub async fn run(remote: &Remote, output: Output, arguments: &SyncFilesArgs) -> Result<()> {
@@ -65,16 +69,19 @@ pub async fn run(remote: &Remote, output: Output, arguments: &SyncFilesArgs) -> 
         folder,
         state_folder: Folder::create(path)?,
         view: None,
+        deletions: Mutex::default(),
     };
     if arguments.watch {
         syncer.watch().await?;
         (syncer.view, syncer.arguments.watch) = (None, false);
     }
     // Dropping the pass removes its unfinished files.
-    let failures = tokio::select! {
-        done = syncer.pass() => done?,
-        _ = shutdown_signal() => bail!("the pass was interrupted; run the command again"),
+    let outcome = tokio::select! {
+        done = syncer.pass() => done,
+        _ = shutdown_signal() => Err(anyhow!("the pass was interrupted; run the command again")),
     };
+    syncer.offer_undo().await;
+    let failures = outcome?;
     if let Some(view) = syncer.view.filter(|_| !is_dry_run) {
         view.state.close(&syncer.state_folder)?;
     }
@@ -88,7 +95,9 @@ impl Syncer {
         let mut signal = pin!(shutdown_signal());
         let mut pause = interval;
         loop {
-            pause = match self.pass().await {
+            let outcome = self.pass().await;
+            self.offer_undo().await;
+            pause = match outcome {
                 Ok(_) => interval,
                 Err(error) => {
                     let is_refused = matches!(
@@ -126,6 +135,10 @@ impl Syncer {
         failures.iter().for_each(|(path, error)| self.warn(&format!("error: {path:?}: {error:#}")));
         failures.retain(|_, error| !(self.arguments.for_container && can_never_be_copied(error)));
         Ok(failures)
+    }
+
+    async fn offer_undo(&mut self) {
+        std::mem::take(self.deletions.get_mut()).offer(&self.remote.client, &self.remote.room).await;
     }
 
     fn warn(&self, problem: &str) {

@@ -52,7 +52,10 @@ pub async fn query(client: &Client, output: Output, arguments: QueryArgs) -> Res
         format: wanted_format(&arguments.export)?,
         ..Default::default()
     };
-    let result = client.call(request).await?;
+    let result = match request.sql.split_whitespace().any(|word| word.eq_ignore_ascii_case("drop")) {
+        true => crate::verbs::undo::around_tables(client, &room, client.call(request)).await?,
+        false => client.call(request).await?,
+    };
     match result.rows {
         Some(rows) => deliver(client, output, &room, rows, &arguments.export).await,
         None => access_output::one(output, &["rows"], vec![json!(result.row_count)]),

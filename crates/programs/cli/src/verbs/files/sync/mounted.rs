@@ -43,6 +43,7 @@ fn open(client: &Client, mounted: &SyncedFolder) -> Result<Syncer> {
         folder: Folder::create(&mounted.files)?.shared().excluding(&covered),
         state_folder: Folder::create(&mounted.state)?,
         view: None,
+        deletions: parking_lot::Mutex::default(),
     };
     if mounted.state.join(REUSED).try_exists()? {
         tokio::runtime::Handle::current().block_on(Box::pin(super::reuse::prune(&syncer)))?;

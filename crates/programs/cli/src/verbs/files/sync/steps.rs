@@ -134,8 +134,10 @@ impl Syncer {
     async fn delete_remote(&self, path: &str, etag: &str) -> Result<()> {
         self.expect(path, None)?;
         let condition = Some(FileCondition { kind: Some(Condition::Etag(etag.to_owned())) });
-        let name = self.remote.name(&self.in_room(path));
-        self.remote.client.call_with_retries(DeleteFileRequest { name, condition, ..Default::default() }).await?;
+        let path = self.in_room(path);
+        let request = DeleteFileRequest { name: self.remote.name(&path), condition, ..Default::default() };
+        let trash_id = self.remote.client.call_with_retries(request).await?.trash_id;
+        self.deletions.lock().add(&trash_id, &path);
         Ok(())
     }
 
