@@ -57,7 +57,8 @@ use clap::{Parser, Subcommand};
 use crate::doctor::DoctorArgs;
 pub use archives::ArchivesCommand;
 pub use client::{
-    ClientFlags, DeleteRoomsArgs, Labels, ListRoomsArgs, Output, Payload, Retention, RoomOrder, RoomsCommand, WatchTopic,
+    ClientFlags, DeleteRoomsArgs, Labels, ListRoomsArgs, Output, Payload, Retention, RoomOrder, RoomsCommand,
+    WatchTopic,
 };
 pub use commit::CommitArgs;
 pub use containers::{ContainerArgs, ContainerCommand, ImageCommand, RunContainerArgs, TagArgs};
@@ -106,7 +107,9 @@ pub use sync::{DocumentArgs, EditBlocksArgs, ReadBlocksArgs, RestoreTargetArgs, 
 pub use table::TableCommand;
 pub use token::{CreateToken, InspectToken, RestoreToken, RevokeToken, TokenCommand};
 pub use tools::{CallToolArgs, ToolsCommand};
-pub use trash::{PurgeFlag, PurgeTrashArgs, RestoreTrashArgs, TrashCommand, TrashFilterArgs, TrashKind, TrashSelection};
+pub use trash::{
+    PurgeFlag, PurgeTrashArgs, RestoreTrashArgs, TrashCommand, TrashFilterArgs, TrashKind, TrashSelection,
+};
 pub use usage::{AuditFilter, QuotaCommand, QuotaSubject, UsageCommand};
 
 /// A self-hosted cluster of rooms.
