@@ -47,6 +47,8 @@ mod keys;
 #[cfg(test)]
 mod tests;
 
+pub use catalog::prepare_return;
+
 pub fn add_methods(methods: &mut crate::Methods) {
     methods.add(catalog::create);
     methods.add(catalog::get);

@@ -11,6 +11,7 @@ mod datasets;
 mod formats;
 mod memory;
 mod sql;
+mod trash;
 
 mod confinement;
 mod error;

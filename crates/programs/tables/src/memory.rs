@@ -19,6 +19,7 @@ mod recall;
 #[cfg(test)]
 mod tests;
 
+use conclave_proto::internal::v1::Discard;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1;
 use graph::Graph;
@@ -79,9 +80,10 @@ fn list(store: &mut Store, request: v1::ListMemoriesRequest) -> Result<v1::ListM
 fn delete(store: &mut Store, request: v1::DeleteMemoryRequest) -> Result<v1::DeleteMemoryResponse> {
     if !request.allow_missing || store.head(&key(&request.name)?).is_some() {
         let key = existing_key(store, &request.name)?;
-        store.delete(&key)?;
+        let (kind, path) = (v1::TrashKind::Memory.into(), name_of(Family::Memory, &request.name)?.into());
+        store.discard(&key, Discard { kind, path, branch: String::new(), purge: request.purge })?;
     }
-    Ok(v1::DeleteMemoryResponse {})
+    Ok(v1::DeleteMemoryResponse::default())
 }
 
 fn optimize(store: &mut Store, request: v1::OptimizeMemoryRequest) -> Result<v1::OptimizeMemoryResponse> {

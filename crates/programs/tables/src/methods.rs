@@ -4,14 +4,14 @@ use std::any::Any;
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use conclave_proto::internal::v1::TableCall;
+use conclave_proto::internal::v1::{RestoreDatabase, TableCall};
 use conclave_proto::methods::Call;
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::ErrorReason;
+use conclave_proto::v1::{ErrorReason, RestoreTrashRequest};
 use prost::Message;
 
 use crate::store::{Changes, spools};
-use crate::{Error, Result, Store, datasets, memory, sql};
+use crate::{Error, Result, Store, datasets, memory, sql, trash};
 
 /// Largest message that gRPC clients accept by default.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
@@ -28,15 +28,17 @@ impl Methods {
         sql::add_methods(&mut methods);
         datasets::add_methods(&mut methods);
         memory::add_methods(&mut methods);
+        // The gateway has turned the client's filter into one entry.
+        let restore = |store: &mut Store, call: &TableCall| {
+            trash::restore(store, decode::<RestoreDatabase>(call)?).map(|()| Vec::new())
+        };
+        methods.0.insert(RestoreTrashRequest::METHOD.path, Box::new(restore));
         methods
     }
 
     /// Serves the method whose request is `R`. The gateway has checked the scope for the name in field 1.
     pub fn add<R: Call>(&mut self, handler: fn(&mut Store, R) -> Result<R::Response>) {
-        let handler = move |store: &mut Store, call: &TableCall| -> Result<Vec<u8>> {
-            let request = R::decode(call.request.clone()).map_err(|error| Error::new(ErrorReason::Malformed, error))?;
-            Ok(handler(store, request)?.encode_to_vec())
-        };
+        let handler = move |store: &mut Store, call: &TableCall| Ok(handler(store, decode(call)?)?.encode_to_vec());
         self.0.insert(R::METHOD.path, Box::new(handler));
     }
 
@@ -53,6 +55,10 @@ impl Methods {
             Ok(response)
         })
     }
+}
+
+fn decode<M: Message + Default>(call: &TableCall) -> Result<M> {
+    M::decode(call.request.clone()).map_err(|error| Error::new(ErrorReason::Malformed, error))
 }
 
 fn unreadable(panic: Box<dyn Any + Send>) -> Error {

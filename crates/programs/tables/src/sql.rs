@@ -12,6 +12,7 @@ mod tests;
 use std::io;
 use std::os::unix::fs::FileExt;
 
+use conclave_proto::internal::v1::Discard;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::Timestamp;
@@ -100,8 +101,9 @@ fn list(store: &mut Store, request: v1::ListDatabasesRequest) -> Result<v1::List
 }
 
 fn delete(store: &mut Store, request: v1::DeleteDatabaseRequest) -> Result<v1::DeleteDatabaseResponse> {
-    store.delete(&key_of(&request.name)?)?;
-    Ok(v1::DeleteDatabaseResponse {})
+    let (kind, path) = (v1::TrashKind::Database.into(), name_of(Family::Sql, &request.name)?.into());
+    store.discard(&key_of(&request.name)?, Discard { kind, path, branch: String::new(), purge: request.purge })?;
+    Ok(v1::DeleteDatabaseResponse::default())
 }
 
 fn export(store: &mut Store, request: v1::ExportDatabaseRequest) -> Result<v1::ExportDatabaseResponse> {

@@ -11,6 +11,7 @@ pub mod spools;
 #[cfg(test)]
 mod tests;
 mod transaction;
+mod trash;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -22,6 +23,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 pub use conclave_proto::internal::v1::DatabaseHead as Head;
+use conclave_proto::internal::v1::Discard;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
 pub use database::Database;
@@ -67,6 +69,16 @@ struct Touched {
     /// The present key; `None` if the call has deleted the database.
     key: Option<String>,
     needs_snapshot: bool,
+    /// See [`Store::discard`].
+    discard: Option<Discard>,
+    /// See [`Store::restore`]; otherwise 0.
+    restored_revision: u64,
+}
+
+impl Touched {
+    fn new(before: Option<Head>, key: &str) -> Touched {
+        Touched { before, key: Some(key.into()), needs_snapshot: false, discard: None, restored_revision: 0 }
+    }
 }
 
 impl Store {
@@ -121,13 +133,9 @@ impl Store {
 
     /// Creates a database from the bytes of an SQLite file.
     pub fn create_from(&mut self, key: &str, content: &mut dyn io::Read) -> Result<Database> {
-        self.check_free(key)?;
-        if self.heads.len() >= MAX_DATABASES {
-            let message = format!("the room has {MAX_DATABASES} databases, tables and memories; delete some");
-            return Err(ApiError::new(ErrorReason::RecordLimit, message).with("limit", MAX_DATABASES).into());
-        }
+        self.check_space_for(key)?;
         let id = random()?;
-        self.touched.insert(id, Touched { before: None, key: Some(key.into()), needs_snapshot: true });
+        self.touched.insert(id, Touched { needs_snapshot: true, ..Touched::new(None, key) });
         io::copy(content, &mut File::create(self.path(id))?)?;
         let database = Database::open(id, self.path(id), self.deadline.clone())?;
         let size_bytes = database.file()?.metadata()?.len();
@@ -154,6 +162,7 @@ impl Store {
         Ok(())
     }
 
+    /// Deletes a database without the trash.
     pub fn delete(&mut self, key: &str) -> Result<()> {
         let id = self.touch(key)?.id;
         self.heads.remove(key);
@@ -183,9 +192,17 @@ impl Store {
 
     fn touch(&mut self, key: &str) -> Result<&mut Head> {
         let head = self.heads.get_mut(key).ok_or_else(|| Error::not_found(format!("{key:?}")))?;
-        let untouched = Touched { before: Some(head.clone()), key: Some(key.into()), needs_snapshot: false };
-        self.touched.entry(head.id).or_insert(untouched);
+        self.touched.entry(head.id).or_insert_with(|| Touched::new(Some(head.clone()), key));
         Ok(head)
+    }
+
+    fn check_space_for(&self, key: &str) -> Result<()> {
+        self.check_free(key)?;
+        if self.heads.len() >= MAX_DATABASES {
+            let message = format!("the room has {MAX_DATABASES} databases, tables and memories; delete some");
+            return Err(ApiError::new(ErrorReason::RecordLimit, message).with("limit", MAX_DATABASES).into());
+        }
+        Ok(())
     }
 
     fn check_free(&self, key: &str) -> Result<()> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use conclave_proto::internal::v1::TableCall;
+use conclave_proto::internal::v1::{Discard, TableCall};
 use conclave_proto::methods::Call;
 use parking_lot::Mutex;
 use prost::Message;
@@ -24,6 +24,8 @@ pub struct TestRoom {
     /// Takes effect at the next [`TestRoom::reopen`].
     pub time_limit: Duration,
     pub store: Store,
+    /// The deletions of clients. An entry's revision is its index plus 1.
+    pub trash: Vec<(Discard, Stored)>,
     methods: Methods,
     committed: Committed,
     folder: TempDir,
@@ -50,6 +52,7 @@ impl TestRoom {
             feature_level: conclave_types::FeatureLevel::LATEST.0,
             time_limit,
             store: Store::new(Box::new(committed.clone()), folder.path().into(), time_limit),
+            trash: Vec::new(),
             methods: Methods::all(),
             committed,
             files: folder.path().into(),
@@ -67,20 +70,25 @@ impl TestRoom {
 
     /// Runs a call up to its next commit. Returns `None` if it is unfinished.
     pub fn step<R: Call>(&mut self, request: &R) -> Result<Option<R::Response>> {
-        let call = TableCall {
-            participant: self.participant.clone(),
-            scopes: self.scopes.clone(),
-            feature_level: self.feature_level,
-            method: R::METHOD.path.into(),
-            request: request.encode_to_vec().into(),
-            ..Default::default()
-        };
-        let (response, changes) = self.methods.run(&mut self.store, &call, self.now_ms)?;
+        let (response, changes) = self.run(R::METHOD.path, request)?;
         let may_write = R::METHOD.request_id_field.is_some();
         assert!(may_write || changes.databases.is_empty(), "table servers read no receipt for {}", R::METHOD.name);
         let response = (!changes.is_unfinished).then(|| R::Response::decode(response.as_slice()).unwrap());
         self.commit(changes);
         Ok(response)
+    }
+
+    /// Runs a call, and leaves its commit to the caller.
+    pub fn run(&mut self, method: &str, request: &impl Message) -> Result<(Vec<u8>, Changes)> {
+        let call = TableCall {
+            participant: self.participant.clone(),
+            scopes: self.scopes.clone(),
+            feature_level: self.feature_level,
+            method: method.into(),
+            request: request.encode_to_vec().into(),
+            ..Default::default()
+        };
+        self.methods.run(&mut self.store, &call, self.now_ms)
     }
 
     /// Continues without the local files, as another table server would.
@@ -103,7 +111,11 @@ impl TestRoom {
         let snapshots_due = changes.snapshots_due();
         for change in changes.databases {
             let mut committed = self.committed.0.lock();
-            let before = change.before.and_then(|head| committed.remove(&head.id));
+            let before = match change.restored_revision {
+                0 => change.before.and_then(|head| committed.remove(&head.id)),
+                revision => Some(self.trash[revision as usize - 1].1.clone()),
+            };
+            self.trash.extend(change.discard.and_then(|discard| Some((discard, before.clone()?))));
             let Some(head) = change.after else { continue };
             let (_, mut records) = before.filter(|(old, _)| old.generation == head.generation).unwrap_or_default();
             Read::take(&mut changes.records, change.record_bytes).read_to_end(&mut records).unwrap();

@@ -69,6 +69,8 @@ impl Commit {
                 | Operation::AppendToStream(_)
                 | Operation::CloseStream(_)
                 | Operation::UpdateJob(_)
+                | Operation::AddToTrash(_)
+                | Operation::TakeFromTrash(_)
         )
     }
 }

@@ -1,8 +1,9 @@
-//! Deletes the databases of a deleted room.
+//! Deletes the databases of a room that cannot come back.
 
 use std::future::ready;
 use std::time::Duration;
 
+use conclave_records::rooms::is_erased;
 use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next, Worker};
 
 use crate::storage;
@@ -17,6 +18,6 @@ pub fn add_jobs(worker: &mut Worker) {
 }
 
 fn deletion(event: &Event) -> Option<Dispatch> {
-    let job = (event.kind == "room.deleted").then(|| Job::new(KIND.name, &event.project, &event.room_uid, &()))?;
+    let job = is_erased(event).then(|| Job::new(KIND.name, &event.project, &event.room_uid, &()))?;
     Some(Dispatch { cause: event.id.clone(), job })
 }

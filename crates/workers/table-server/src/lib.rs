@@ -24,11 +24,17 @@ pub use cleanup::add_jobs;
 use conclave_auth::{Family, Need};
 use methods::authorize;
 pub use methods::{MemoryModels, add_methods};
-use router::Router;
+pub use router::Router;
 pub use server::{Options, PROGRAM, Server};
 
 /// Returns the error for a call that no table server can take now.
 fn unavailable(message: impl Into<String>) -> conclave_client::ClientError {
     let reason = conclave_proto::v1::ErrorReason::TablesUnavailable;
+    conclave_edge::refusal(conclave_proto::status::ApiError::new(reason, message))
+}
+
+fn entry_gone() -> conclave_client::ClientError {
+    let reason = conclave_proto::v1::ErrorReason::TrashEntryNotFound;
+    let message = "the entry has expired, or was restored or purged; list the trash";
     conclave_edge::refusal(conclave_proto::status::ApiError::new(reason, message))
 }

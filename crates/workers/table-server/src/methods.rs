@@ -2,6 +2,7 @@
 
 mod datasets;
 mod memory;
+mod trash;
 
 use conclave_client::ClientError;
 use conclave_edge::{Edge, ServiceContext, Services, refusal};
@@ -13,12 +14,11 @@ pub use memory::MemoryModels;
 use crate::{Family, Need, Router};
 
 /// Serves the methods of databases, tables, memories and spools. Must be called inside a tokio runtime.
-pub fn add_methods(services: &mut Services, edge: Edge, models: MemoryModels) {
+pub fn add_methods(services: &mut Services, edge: Edge, models: MemoryModels) -> Router {
     let router = Router::new(edge);
     router.forward::<v1::CreateDatabaseRequest>(services, Family::Sql, Need::Write);
     router.forward::<v1::GetDatabaseRequest>(services, Family::Sql, Need::Read);
     router.forward::<v1::ListDatabasesRequest>(services, Family::Sql, Need::Read);
-    router.forward::<v1::DeleteDatabaseRequest>(services, Family::Sql, Need::Write);
     router.forward::<v1::ExportDatabaseRequest>(services, Family::Sql, Need::Read);
     // Only the engine can tell whether a statement writes.
     router.forward::<v1::ExecuteSqlRequest>(services, Family::Sql, Need::Read);
@@ -29,6 +29,8 @@ pub fn add_methods(services: &mut Services, edge: Edge, models: MemoryModels) {
     router.forward_checked::<v1::DeleteSpoolRequest>(services, None);
     datasets::add(services, &router);
     memory::add(services, &router, models);
+    trash::add(services, &router);
+    router
 }
 
 impl Router {

@@ -11,10 +11,10 @@ use bytes::Bytes;
 use conclave_client::{ClientError, UpdateKind};
 use conclave_edge::{Edge, ServiceContext, refusal};
 use conclave_proto::google::rpc;
-use conclave_proto::internal::v1::{TableCall, TableReply};
+use conclave_proto::internal::v1::{RestoreDatabase, TableCall, TableReply};
 use conclave_proto::methods::Call;
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::{DescribeStateRequest, ErrorReason, GetRoomRequest, WatchEntriesRequest};
+use conclave_proto::v1::{DescribeStateRequest, ErrorReason, GetRoomRequest, RestoreTrashRequest, WatchEntriesRequest};
 use conclave_types::limits::MAX_REQUEST_ID_BYTES;
 use futures::future::BoxFuture;
 use peers::Peers;
@@ -23,7 +23,7 @@ use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
-use crate::{storage, unavailable};
+use crate::{entry_gone, storage, unavailable};
 
 /// Time after a call's first failure during which it is repeated. It covers a server's default lease and an election.
 const RETRY_FOR: Duration = Duration::from_secs(45);
@@ -46,13 +46,43 @@ impl Router {
 
     /// Runs a call in the engine of the room that field 1 names. The caller must have checked the scope.
     pub async fn call<R: Call>(&self, ctx: &ServiceContext, request: R) -> Result<R::Response, ClientError> {
+        R::Response::decode(self.reply(ctx, request).await?.response).map_err(malformed)
+    }
+
+    /// Like [`Router::call`], but returns the table server's whole reply.
+    pub(crate) async fn reply<R: Call>(&self, ctx: &ServiceContext, request: R) -> Result<TableReply, ClientError> {
         let call = TableCall {
             method: R::METHOD.path.into(),
             receipt: receipt(ctx, R::METHOD.path, request.resource(), request.request_id())?,
             request: request.encode_to_vec().into(),
+            room_uid: room_uid(ctx, request.resource()).await?,
             ..Default::default()
         };
-        R::Response::decode(self.send(ctx, request.resource(), call).await?).map_err(malformed)
+        self.send(ctx, request.resource(), call).await
+    }
+
+    /// Brings back an entry of the trash, which lies in the system room `holder`.
+    pub(crate) async fn restore(
+        &self,
+        ctx: &ServiceContext,
+        holder: &str,
+        request: RestoreDatabase,
+    ) -> Result<(), ClientError> {
+        let room = request.entry.as_ref().map_or("", |entry| &entry.room);
+        let room_uid = room_uid(ctx, room).await?;
+        // In a room that has taken the name meanwhile, the same revision is another entry.
+        if storage::room(&ctx.edge, ctx.project(), &room_uid).path() != holder {
+            return Err(entry_gone());
+        }
+        let method = RestoreTrashRequest::METHOD.path;
+        let call = TableCall {
+            method: method.into(),
+            receipt: receipt(ctx, method, room, "")?,
+            request: request.encode_to_vec().into(),
+            room_uid,
+            ..Default::default()
+        };
+        self.send(ctx, room, call).await.map(drop)
     }
 
     /// Returns a position for [`Router::changed`]. Take it before the call whose result may become outdated.
@@ -96,13 +126,11 @@ impl Router {
         ctx: &'a ServiceContext,
         resource: &'a str,
         call: TableCall,
-    ) -> BoxFuture<'a, Result<Bytes, ClientError>> {
+    ) -> BoxFuture<'a, Result<TableReply, ClientError>> {
         Box::pin(async move {
-            let room_uid = room_uid(ctx, resource).await?;
             let call = TableCall {
                 project: ctx.project().into(),
                 room: room_name(resource).into(),
-                room_uid,
                 participant: ctx.claims.participant.as_str().into(),
                 scopes: table_scopes(ctx),
                 feature_level: ctx.feature_level.0,
@@ -117,7 +145,7 @@ impl Router {
                 _ = timeout(CALL_TIMEOUT, closed) => return Err(outcome_unknown("the gateway stopped waiting")),
             };
             if reply.error.is_empty() {
-                return Ok(reply.response);
+                return Ok(reply);
             }
             Err(rpc::Status::decode(reply.error).map_err(malformed)?.into())
         })

@@ -8,27 +8,32 @@
 //! | `garbage/log/{id}/{generation}/` | nothing; marks a generation to be removed |
 //! | `receipts/{name}` | the `TableReply` of a write |
 //!
+//! A deleted database has no head. An entry of the room's trash keeps that, and owns the records.
+//!
 //! Invariant: each change is one commit that requires the fence. Files appear only in such commits.
 
 mod commit;
 mod records;
+mod trash;
 
 use std::time::Duration;
 
 use conclave_client::{Client, ClientError};
 use conclave_edge::{Edge, Room};
-use conclave_proto::internal::v1::{DatabaseHead, TableCall};
+use conclave_proto::internal::v1::{DatabaseHead, TableCall, TableReply};
 use conclave_proto::v1::entry_condition::Kind;
 use conclave_proto::v1::{
     CreateRoomRequest, DeleteRoomRequest, Entry, EntryCondition, ErrorReason, GetEntryRequest, GetRoomRequest,
     ListEntriesRequest, PutEntryRequest, StateLimits, UpdateStateLimitsRequest,
 };
+use prost::Message;
 
-pub use self::commit::Writes;
+pub use self::commit::{Origin, Writes};
+use crate::server::Failure;
 use crate::{directory, unavailable};
 
 pub const HEADS: &str = "heads/";
-pub const RECEIPTS: &str = "receipts/";
+const RECEIPTS: &str = "receipts/";
 const OWNER: &str = "owner";
 const GARBAGE: &str = "garbage/";
 /// Time for which a write can be repeated safely; the same as for the hosts' request ids.
@@ -65,11 +70,15 @@ impl Storage {
     pub async fn take(edge: &Edge, server: &str, call: &TableCall) -> Result<Storage, ClientError> {
         let room = room(edge, &call.project, &call.room_uid);
         let storage = Storage { client: room.actor.client()?, path: room.path(), fence: 0, replaced_fence: None };
-        let owner = unless(ErrorReason::RoomNotFound, storage.entry(OWNER).await)?.flatten();
+        let found = unless(ErrorReason::RoomNotFound, storage.entry(OWNER).await)?;
+        if found.is_none() {
+            Box::pin(storage.create(&room, call)).await?;
+        }
+        let owner = found.flatten();
         let replaced_fence = owner.as_ref().filter(|owner| owner.value == server).map(|owner| owner.revision);
         let condition = match owner {
             Some(owner) => Kind::Revision(owner.revision),
-            None => Box::pin(storage.create(&room, call)).await.map(|()| Kind::Absent(true))?,
+            None => Box::pin(storage.set_limits()).await.map(|()| Kind::Absent(true))?,
         };
         // The list is read between reading and replacing the owner. A server that was paused thus cannot take the room
         // back, and run a call that another server has answered meanwhile.
@@ -101,7 +110,17 @@ impl Storage {
         if is_owner { Ok(()) } else { Err(moved()) }
     }
 
-    pub async fn entry(&self, key: &str) -> Result<Option<Entry>, ClientError> {
+    /// Returns the stored reply of a write.
+    pub async fn receipt(&self, name: &str) -> Result<Option<TableReply>, Failure> {
+        let Some(entry) = self.entry(&format!("{RECEIPTS}{name}")).await? else { return Ok(None) };
+        let mut reply = TableReply::decode(entry.value).map_err(Failure::damaged)?;
+        if reply.discards {
+            reply.trash_id = Box::pin(self.trash_id(entry.revision + 1)).await?;
+        }
+        Ok(Some(reply))
+    }
+
+    async fn entry(&self, key: &str) -> Result<Option<Entry>, ClientError> {
         let request = GetEntryRequest { name: format!("{}/state/{key}", self.path), ..Default::default() };
         let found = unless(ErrorReason::EntryNotFound, self.client.call_with_retries(request).await)?;
         Ok(found.and_then(|found| found.entry))
@@ -138,6 +157,10 @@ impl Storage {
         if found.and_then(|found| found.room).is_none_or(|found| found.uid != call.room_uid) {
             delete(room).await?;
         }
+        Ok(())
+    }
+
+    async fn set_limits(&self) -> Result<(), ClientError> {
         let request =
             UpdateStateLimitsRequest { parent: self.path.clone(), limits: Some(LIMITS), ..Default::default() };
         self.client.call_with_retries(request).await.map(drop)

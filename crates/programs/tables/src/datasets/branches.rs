@@ -3,6 +3,7 @@
 //! A large branch takes several commits. Until the last one, its label marks it as unfinished, which hides its tables.
 
 use bytes::Bytes;
+use conclave_proto::internal::v1::Discard;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1::{
     CreateTableBranchRequest, CreateTableBranchResponse, DeleteTableBranchRequest, DeleteTableBranchResponse,
@@ -77,7 +78,7 @@ pub fn delete(store: &mut Store, request: DeleteTableBranchRequest) -> Result<De
     store.head(&key).ok_or_else(|| not_found(namespace, branch))?;
     let tables = writable_tables(store, namespace, branch)?;
     for address in tables.iter().take(TABLES_AT_ONCE) {
-        store.delete(&address.key())?;
+        store.discard(&address.key(), Discard { purge: request.purge, ..address.discard() })?;
     }
     if tables.len() > TABLES_AT_ONCE {
         store.set_label(&key, DELETING.into())?;
@@ -92,6 +93,17 @@ pub fn delete(store: &mut Store, request: DeleteTableBranchRequest) -> Result<De
 pub fn require(store: &Store, namespace: &str, branch: &str) -> Result<()> {
     let is_usable = branch == MAIN || store.head(&branch_key(namespace, branch)).is_some_and(is_finished);
     if is_usable { Ok(()) } else { Err(not_found(namespace, branch)) }
+}
+
+/// Like [`require`], but creates a missing branch as a child of `main` without tables.
+pub fn ensure(store: &mut Store, namespace: &str, branch: &str) -> Result<()> {
+    let key = branch_key(namespace, branch);
+    if branch != MAIN && store.head(&key).is_none() {
+        authorize(store, namespace, Need::Write)?;
+        store.create(&key)?;
+        store.set_label(&key, MAIN.into())?;
+    }
+    require(store, namespace, branch)
 }
 
 fn is_finished(branch: &Head) -> bool {

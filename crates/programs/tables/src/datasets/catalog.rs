@@ -1,6 +1,7 @@
 //! Creates, describes, lists, renames and deletes tables.
 
 use arrow_schema::{DataType, Schema};
+use conclave_proto::internal::v1::Discard;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1::create_table_request::Mode;
 use conclave_proto::v1::table_index::Kind;
@@ -15,7 +16,7 @@ use super::data::{self, Batches};
 use super::evolution::Evolution;
 use super::keys::{self, Address};
 use super::table::{Column, Table, uid};
-use super::{indexes, merge, schema, writes};
+use super::{branches, indexes, merge, schema, writes};
 use crate::formats::Omitted;
 use crate::{Error, Family, Head, Need, Result, Store};
 
@@ -102,14 +103,17 @@ pub fn list(store: &mut Store, request: ListTablesRequest) -> Result<ListTablesR
 pub fn delete(store: &mut Store, request: DeleteTableRequest) -> Result<DeleteTableResponse> {
     let address = Address::of_resource(&request.name, &request.branch)?;
     if !request.allow_missing || address.head(store).is_ok() {
-        remove(store, &address)?;
+        address.head(store)?;
+        store.discard(&address.key(), Discard { purge: request.purge, ..address.discard() })?;
     }
-    Ok(DeleteTableResponse {})
+    Ok(DeleteTableResponse::default())
 }
 
-pub fn remove(store: &mut Store, address: &Address) -> Result<()> {
-    address.head(store)?;
-    store.delete(&address.key())
+/// Returns the key for a table that comes back from the trash, and creates its branch if that is gone.
+pub fn prepare_return(store: &mut Store, table: &str, branch: &str) -> Result<String> {
+    let address = Address::new(table, branch)?;
+    branches::ensure(store, address.split().0, &address.branch)?;
+    Ok(address.key())
 }
 
 pub fn rename(store: &mut Store, request: RenameTableRequest) -> Result<RenameTableResponse> {

@@ -8,6 +8,9 @@
 
 use std::fmt;
 
+use conclave_proto::internal::v1::Discard;
+use conclave_proto::v1::TrashKind;
+
 use super::branches;
 use crate::{Error, Family, Head, Result, Store, name_of};
 
@@ -45,6 +48,12 @@ impl Address {
     /// Returns the table of the same name on another branch.
     pub fn on(&self, branch: &str) -> Address {
         Address { table: self.table.clone(), branch: branch.into() }
+    }
+
+    /// Describes the table's deletion to the trash.
+    pub fn discard(&self) -> Discard {
+        let branch = if self.branch == MAIN { String::new() } else { self.branch.clone() };
+        Discard { kind: TrashKind::Table.into(), path: self.table.clone(), branch, purge: false }
     }
 
     pub fn require_branch(&self, store: &Store) -> Result<()> {

@@ -146,7 +146,8 @@ impl Query<'_> {
     fn drop_table(&mut self, statement: &DropTable) -> Result<u64> {
         let address = self.target(&statement.name, Use::Alter)?;
         if !statement.if_exists || address.head(self.store).is_ok() {
-            catalog::remove(self.store, &address)?;
+            address.head(self.store)?;
+            self.store.discard(&address.key(), address.discard())?;
         }
         Ok(0)
     }

@@ -6,7 +6,7 @@ use std::time::Instant;
 use conclave_proto::internal::v1::DatabaseChange;
 use tempfile::SpooledTempFile;
 
-use super::record;
+use super::{Touched, record};
 use crate::{Database, Error, Head, Result, Store};
 
 /// Maximum number of databases that one call changes. Each takes up to four of a commit's 128 writes.
@@ -99,7 +99,9 @@ impl Store {
                 (Some(_), None) => {}
             }
             if before != after {
-                changes.databases.push(DatabaseChange { before, after, record_bytes });
+                let Touched { discard, restored_revision, .. } = &self.touched[&id];
+                let (discard, restored_revision) = (discard.clone(), *restored_revision);
+                changes.databases.push(DatabaseChange { before, after, record_bytes, discard, restored_revision });
             }
         }
         self.check_limits(&changes.databases)?;

@@ -4,7 +4,7 @@ use conclave_types::limits::MAX_STORED_COMMITS;
 use conclave_types::{EntryKey, KeyPrefix, KeySelector, ParticipantName, RoomUid};
 
 use super::Entry;
-use super::changes::EntryChange;
+use super::changes::{self, EntryChange};
 use super::write::remove;
 use crate::advance::Budget;
 use crate::codec::Record;
@@ -55,6 +55,34 @@ impl Apply for DeleteEntries {
         }
         Ok(Outcome::EntriesDeleted { revision: span.last, deleted, more, last })
     }
+}
+
+/// Removes the next entries under a prefix, and moves `after` to the last of them. Returns true if more follow.
+pub(crate) fn erase_some(
+    state: &mut State<'_>,
+    room: RoomUid,
+    prefix: &KeyPrefix,
+    after: &mut Option<EntryKey>,
+    budget: &mut Budget,
+) -> Result<bool, TableError> {
+    let Step { entries, more } = next_step(state, room, prefix.clone(), after.as_ref())?;
+    for (key, entry) in entries {
+        budget.charge_item_to_budget(entry.value.len());
+        remove(state, room, &key, &entry, EntryChange::Expired)?;
+        *after = Some(key);
+    }
+    Ok(more)
+}
+
+/// Removes the oldest changes of a room, which hold copies of their entries. Returns true if some are left.
+pub(crate) fn forget_changes(state: &mut State<'_>, room: RoomUid) -> Result<bool, TableError> {
+    let mut header = state.state_header(room)?;
+    let limits = header.limits;
+    header.limits.max_changes = 0;
+    changes::trim(state, &mut header, room)?;
+    header.limits = limits;
+    state.set_state_header(room, header)?;
+    Ok(header.changes > 0)
 }
 
 struct Step {

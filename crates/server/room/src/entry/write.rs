@@ -11,6 +11,7 @@ use crate::codec::{Record, damaged};
 use crate::room::Labels;
 use crate::state::{State, load};
 use crate::transaction::{ApplyError, Target};
+use crate::trash::held::held_bytes;
 use crate::{Refusal, TableError, Tables};
 
 /// The fields that all writes of an entry have.
@@ -86,7 +87,11 @@ impl EntryWrite {
         }
         header.entries += 1;
         header.bytes += entry.size_bytes(key);
-        check_limits(&before, &header)?;
+        if check_limits(&before, &header).is_err() {
+            let mut relaxed = header;
+            relaxed.limits.max_bytes += held_bytes(&state.overlay, &state.keys, room)?;
+            check_limits(&before, &relaxed)?;
+        }
         if let Some(expire_time) = expire_time {
             expire::add_to_expiry_index(state, &mut header, room, key, expire_time);
         }

@@ -66,7 +66,7 @@ impl CreateUpload {
         finished.files += u64::from(self.write.find_replaced(state)?.is_none());
         let total = finished.bytes_in(&self.home);
         *total = total.saturating_add(size_bytes);
-        finished.check_growth_since(header)?;
+        finished.check_growth(state, self.write.room, header)?;
         if self.home == Home::Embedded {
             ShardFileBytes::with(state, size_bytes, self.max_shard_bytes)?;
         }

@@ -18,7 +18,6 @@ pub fn add(services: &mut Services, router: &Router) {
     router.forward::<v1::CreateTableRequest>(services, Family::Tables, Need::Write);
     router.forward::<v1::GetTableRequest>(services, Family::Tables, Need::Read);
     router.forward::<v1::ListTablesRequest>(services, Family::Tables, Need::Read);
-    router.forward::<v1::DeleteTableRequest>(services, Family::Tables, Need::Write);
     router.forward::<v1::RenameTableRequest>(services, Family::Tables, Need::Write);
     router.forward::<v1::AlterTableRequest>(services, Family::Tables, Need::Write);
     router.forward::<v1::InsertTableRowsRequest>(services, Family::Tables, Need::Write);
@@ -35,7 +34,6 @@ pub fn add(services: &mut Services, router: &Router) {
     router.forward::<v1::DeleteTableIndexRequest>(services, Family::Tables, Need::Write);
     router.forward::<v1::CreateTableBranchRequest>(services, Family::Tables, Need::Write);
     router.forward::<v1::ListTableBranchesRequest>(services, Family::Tables, Need::Read);
-    router.forward::<v1::DeleteTableBranchRequest>(services, Family::Tables, Need::Write);
     let router = router.clone();
     let guard =
         |ctx: &ServiceContext, request: &WatchTableRequest| authorize(ctx, Family::Tables, Need::Read, &request.name);

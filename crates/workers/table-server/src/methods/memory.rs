@@ -38,7 +38,6 @@ pub fn add(services: &mut Services, router: &Router, models: MemoryModels) {
     router.forward::<v1::CreateMemoryRequest>(services, Family::Memory, Need::Write);
     router.forward::<v1::GetMemoryRequest>(services, Family::Memory, Need::Read);
     router.forward::<v1::ListMemoriesRequest>(services, Family::Memory, Need::Read);
-    router.forward::<v1::DeleteMemoryRequest>(services, Family::Memory, Need::Write);
     router.forward::<v1::ListMemoryRecordsRequest>(services, Family::Memory, Need::Read);
     router.forward::<v1::DeleteMemoryRecordsRequest>(services, Family::Memory, Need::Write);
     router.forward::<v1::ListMemorySourcesRequest>(services, Family::Memory, Need::Read);

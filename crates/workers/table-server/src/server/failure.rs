@@ -20,6 +20,10 @@ impl Failure {
         Failure::Refused(refusal(ApiError::new(ErrorReason::SqlLimit, message).with("field", field)))
     }
 
+    pub fn damaged(_: prost::DecodeError) -> Failure {
+        Failure::Refused(crate::unavailable("a stored entry of the room's databases is damaged"))
+    }
+
     pub fn into_repeat(self) -> Failure {
         let (Failure::Refused(error) | Failure::Repeat(error)) = self;
         Failure::Repeat(error)
@@ -36,6 +40,7 @@ impl From<ClientError> for Failure {
             Some(ErrorReason::RoomNotFound) => {
                 Failure::Refused(refusal(ApiError::new(ErrorReason::RoomNotFound, "the room was deleted")))
             }
+            Some(ErrorReason::TrashEntryNotFound) => Failure::Refused(crate::entry_gone()),
             Some(ErrorReason::DiskFull | ErrorReason::TooLarge) => Failure::Refused(error),
             _ => Failure::Repeat(error),
         }

@@ -70,14 +70,15 @@ impl Group {
     ///
     /// The error is for a later call, which has seen changes that may not exist.
     pub async fn settle(&mut self, storage: &Storage, stored: &mut Receipts) -> Result<(), Failure> {
-        let Group { members, receipts, writes, .. } = std::mem::take(self);
+        let Group { mut members, receipts, writes, .. } = std::mem::take(self);
         if members.is_empty() {
             return Ok(());
         }
         let passed = if receipts.is_empty() {
             storage.confirm().await.map_err(Failure::from)
         } else {
-            storage.commit(writes).await
+            // A deletion ends a generation, so it joins no group, and can only be the first member.
+            storage.commit(writes).await.map(|trash_id| members[0].1.trash_id = trash_id)
         };
         let Err(mut failure) = passed else {
             debug!(calls = members.len(), writes = receipts.len(), "calls have passed the fence");

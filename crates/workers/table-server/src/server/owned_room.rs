@@ -19,7 +19,7 @@ use super::group::{Execution, Group};
 use super::parking::{self, Parking};
 use super::receipts::Receipts;
 use super::{Engine, Failure, Tenure};
-use crate::storage::{HEADS, RECEIPT_TTL, RECEIPTS, Storage};
+use crate::storage::{HEADS, Origin, RECEIPT_TTL, Storage};
 use crate::unavailable;
 
 /// Time between two requests for another room's slot.
@@ -60,7 +60,7 @@ impl OwnedRoom {
         let mut pages = storage.pages(HEADS);
         while let Some(entries) = pages.next().await? {
             for entry in entries {
-                engine.send(Input::Head(DatabaseHead::decode(entry.value).map_err(damaged)?)).await?;
+                engine.send(Input::Head(DatabaseHead::decode(entry.value).map_err(Failure::damaged)?)).await?;
             }
         }
         debug!(room = call.room.as_str(), engine = engine.pid(), "table server has taken a room");
@@ -127,7 +127,7 @@ impl OwnedRoom {
             if outcome.changes.is_empty() {
                 return Err(Failure::Refused(unavailable("the engine cannot write a snapshot; is tables.cache full?")));
             }
-            Box::pin(self.commit_step(&outcome.changes)).await?;
+            Box::pin(self.commit_step(&outcome.changes, Origin::Snapshot)).await?;
             operation.finish(Outcome::Ok);
         }
         if std::mem::take(&mut self.has_garbage) {
@@ -160,9 +160,9 @@ impl OwnedRoom {
         }
         if !only_reads
             && self.receipts.may_exist(&call.receipt)
-            && let Some(receipt) = self.storage.entry(&format!("{RECEIPTS}{}", call.receipt)).await?
+            && let Some(reply) = self.storage.receipt(&call.receipt).await?
         {
-            return TableReply::decode(receipt.value).map(Answer::Final).map_err(damaged);
+            return Ok(Answer::Final(reply));
         }
         Box::pin(self.execute(call)).await.map(Answer::Held)
     }
@@ -172,7 +172,7 @@ impl OwnedRoom {
         let mut outcome = self.run(Input::Call(call.clone())).await?;
         // Only the last step has the receipt, so that the next owner continues an interrupted call.
         while outcome.unfinished {
-            Box::pin(self.commit_step(&outcome.changes)).await?;
+            Box::pin(self.commit_step(&outcome.changes, Origin::Step(call))).await?;
             outcome = self.run(Input::Call(call.clone())).await?;
         }
         let reply = outcome.reply.unwrap_or_default();
@@ -183,17 +183,17 @@ impl OwnedRoom {
         if !self.group.writes().has_space_for(&outcome.changes, &reply) {
             Box::pin(self.settle()).await?;
         }
-        let writes = self.storage.prepare(&outcome.changes, &mut self.engine, Some((&call.receipt, &reply))).await?;
+        let writes = self.storage.prepare(&outcome.changes, &mut self.engine, Origin::End(call, &reply)).await?;
         self.has_garbage |= writes.leaves_garbage;
         Ok(Execution { reply, change: Some((call.receipt.clone(), writes)) })
     }
 
     /// Commits changes that have no receipt, after those of the group.
-    async fn commit_step(&mut self, changes: &[DatabaseChange]) -> Result<(), Failure> {
+    async fn commit_step(&mut self, changes: &[DatabaseChange], origin: Origin<'_>) -> Result<(), Failure> {
         self.settle().await?;
-        let writes = self.storage.prepare(changes, &mut self.engine, None).await?;
+        let writes = self.storage.prepare(changes, &mut self.engine, origin).await?;
         self.has_garbage |= writes.leaves_garbage;
-        self.storage.commit(writes).await
+        self.storage.commit(writes).await.map(drop)
     }
 
     async fn run(&mut self, input: Input) -> Result<EngineOutcome, Failure> {
@@ -238,8 +238,4 @@ async fn wait_for_slot(tenure: &Tenure, project: &str) -> Turn {
             return slot;
         }
     }
-}
-
-fn damaged(_: prost::DecodeError) -> Failure {
-    Failure::Refused(unavailable("a stored entry of the room's databases is damaged"))
 }

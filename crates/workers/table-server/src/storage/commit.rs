@@ -6,17 +6,17 @@ use bytes::Bytes;
 use conclave_client::ClientError;
 use conclave_edge::Transaction;
 use conclave_proto::google::rpc;
-use conclave_proto::internal::v1::{DatabaseChange, DatabaseHead, TableReply};
+use conclave_proto::internal::v1::{DatabaseChange, DatabaseHead, TableCall, TableReply};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::commit_write::Kind as Write;
 use conclave_proto::v1::{
-    CommitCondition, CommitRequest, CommitWrite, DeleteEntriesRequest, DeleteFileRequest, ErrorReason,
+    CommitCondition, CommitRequest, CommitResponse, CommitWrite, DeleteEntriesRequest, DeleteFileRequest, ErrorReason,
     ListFilesRequest, PutEntryRequest,
 };
 use conclave_types::limits::MAX_COMMIT_WRITES;
 use prost::Message;
 
-use super::{GARBAGE, OWNER, RECEIPT_TTL, RECEIPTS, Storage, head_key, log_prefix, record_key};
+use super::{GARBAGE, OWNER, RECEIPT_TTL, RECEIPTS, Storage, head_key, log_prefix, record_key, trash};
 use crate::server::{Engine, Failure};
 
 /// Shares of a commit's 512 KiB for records and for the receipt. Heads take the rest.
@@ -41,7 +41,7 @@ pub struct Writes {
 impl Writes {
     /// True if one commit can also take a later call. Only a call that keeps its databases' generations can join.
     pub fn has_space_for(&self, changes: &[DatabaseChange], reply: &TableReply) -> bool {
-        // Each change has a head and a record, and the call has a receipt.
+        // Each change has a head and either a record or a return from the trash, and the call has a receipt.
         let count = self.heads.len() + self.others.write_count() + 2 * changes.len() + 1;
         count <= MAX_COMMIT_WRITES
             && self.size_bytes.saturating_add(size_bytes(changes, Some(reply))) <= SHARED_BYTES
@@ -57,25 +57,43 @@ impl Writes {
     }
 }
 
+/// The cause of some changes.
+#[derive(Clone, Copy)]
+pub enum Origin<'a> {
+    Snapshot,
+    /// A step of a call that needs further commits.
+    Step(&'a TableCall),
+    /// The end of a call, whose reply becomes its receipt.
+    End(&'a TableCall, &'a TableReply),
+}
+
 impl Storage {
     /// Returns the writes for a call's changes, with the records that `engine` sends next. Uploads large records.
     pub async fn prepare(
         &self,
         changes: &[DatabaseChange],
         engine: &mut Engine,
-        receipt: Option<(&str, &TableReply)>,
+        origin: Origin<'_>,
     ) -> Result<Writes, Failure> {
         let mut heads = BTreeMap::new();
         let mut transaction = Transaction::default();
         let mut inline_bytes = INLINE_RECORDS_BYTES;
+        let (mut discards, mut leaves_garbage) = (Vec::new(), false);
         for change in changes {
             match (&change.before, &change.after) {
                 (_, Some(head)) => drop(heads.insert(head_key(head), head.clone())),
                 (Some(head), None) => transaction.delete(&head_key(head)),
                 (None, None) => {}
             }
-            if let Some(head) = retired(change) {
-                transaction.put_entry(&format!("{GARBAGE}{}", log_prefix(head)), PutEntryRequest::default());
+            match (retired(change), &change.discard, origin) {
+                (Some(head), Some(discard), Origin::Step(call) | Origin::End(call, _)) => {
+                    discards.push(trash::add(head, discard, call));
+                }
+                (Some(head), ..) => {
+                    transaction.put_entry(&format!("{GARBAGE}{}", log_prefix(head)), PutEntryRequest::default());
+                    leaves_garbage = true;
+                }
+                (None, ..) => transaction.writes.extend(trash::take(change)),
             }
             let Some(head) = change.after.as_ref().filter(|_| change.record_bytes > 0) else { continue };
             let key = record_key(head, head.records.saturating_sub(1));
@@ -88,25 +106,27 @@ impl Storage {
             };
             transaction.put_entry(&key, entry(record));
         }
-        if let Some((name, reply)) = receipt {
+        let mut receipt = None;
+        if let Origin::End(call, reply) = origin {
+            let reply = receipt.insert(TableReply { discards: !discards.is_empty(), ..reply.clone() });
             let put = PutEntryRequest { ttl: RECEIPT_TTL.try_into().ok(), ..entry(receipt_of(reply)) };
-            transaction.put_entry(&format!("{RECEIPTS}{name}"), put);
+            transaction.put_entry(&format!("{RECEIPTS}{}", call.receipt), put);
         }
-        Ok(Writes {
-            heads,
-            others: transaction,
-            size_bytes: size_bytes(changes, receipt.map(|(_, reply)| reply)),
-            leaves_garbage: changes.iter().any(|change| retired(change).is_some()),
-        })
+        // `Storage::receipt` relies on this place, directly behind the receipt.
+        transaction.writes.extend(discards);
+        Ok(Writes { heads, others: transaction, size_bytes: size_bytes(changes, receipt.as_ref()), leaves_garbage })
     }
 
-    /// Stores all writes, or none.
-    pub async fn commit(&self, writes: Writes) -> Result<(), Failure> {
+    /// Stores all writes, or none. Returns the id of the first entry that they put into the trash, or an empty text.
+    pub async fn commit(&self, writes: Writes) -> Result<String, Failure> {
         let mut transaction = writes.others;
         for (key, head) in writes.heads {
             transaction.put_entry(&key, entry(head.encode_to_vec()));
         }
-        Ok(Box::pin(self.commit_as_owner(transaction)).await?)
+        let discard = transaction.writes.iter().position(|write| matches!(write, Write::AddToTrash(_)));
+        let results = Box::pin(self.commit_as_owner(transaction)).await?.results;
+        let Some(discarded) = discard.and_then(|index| results.get(index)) else { return Ok(String::new()) };
+        Box::pin(self.trash_id(discarded.revision)).await.map_err(Failure::Repeat)
     }
 
     /// Removes all generations that are marked as garbage, also those that an earlier owner has left.
@@ -153,7 +173,7 @@ impl Storage {
     }
 
     /// Repeats the same request while its outcome is unknown.
-    async fn commit_as_owner(&self, mut transaction: Transaction) -> Result<(), ClientError> {
+    async fn commit_as_owner(&self, mut transaction: Transaction) -> Result<CommitResponse, ClientError> {
         transaction.require(OWNER, self.fence);
         let request = CommitRequest {
             parent: self.path.clone(),
@@ -161,7 +181,7 @@ impl Storage {
             writes: transaction.writes.into_iter().map(|kind| CommitWrite { kind: Some(kind) }).collect(),
             ..Default::default()
         };
-        self.client.call_with_retries(request).await.map(drop)
+        self.client.call_with_retries(request).await
     }
 }
 
@@ -200,7 +220,7 @@ mod tests {
 
     fn change(generation: u64, record_bytes: u64) -> [DatabaseChange; 1] {
         let head = |generation| Some(DatabaseHead { generation, ..Default::default() });
-        [DatabaseChange { before: head(1), after: head(generation), record_bytes }]
+        [DatabaseChange { before: head(1), after: head(generation), record_bytes, ..Default::default() }]
     }
 
     /// Returns the number of calls with such a change that share a commit.

@@ -51,6 +51,7 @@ impl ConditionOrWritePath {
             commit_write::Kind::NackDeliveries(_) => "nack_deliveries",
             commit_write::Kind::PostMessage(_) => "post_message",
             commit_write::Kind::PushUpdate(_) => "push_update",
+            commit_write::Kind::EditBlocks(_) => "edit_blocks",
             commit_write::Kind::PutFile(_) => "put_file",
             commit_write::Kind::FinishUpload(_) => "finish_upload",
             commit_write::Kind::MoveFile(_) => "move_file",
@@ -58,6 +59,8 @@ impl ConditionOrWritePath {
             commit_write::Kind::AppendToStream(_) => "append_to_stream",
             commit_write::Kind::CloseStream(_) => "close_stream",
             commit_write::Kind::UpdateJob(_) => "update_job",
+            commit_write::Kind::AddToTrash(_) => "add_to_trash",
+            commit_write::Kind::TakeFromTrash(_) => "take_from_trash",
         });
         ConditionOrWritePath { list: "writes", index, kind }
     }

@@ -6,16 +6,20 @@ use conclave_room::Operation;
 use conclave_room::operation::{AddToEntry, DeleteEntry, PutEntry};
 use conclave_types::EntryKey;
 
-use super::resolve;
+use super::edits::Edit;
+use super::{held, resolve};
 use crate::api::context::Context;
 use crate::api::handler::{self, Admitted, Handler};
 use crate::documents::PushRequest;
+use crate::documents::edits::block_change;
 use crate::faults::Fault;
 
 pub(super) enum AdmittedWrite {
     Operation(Box<Operation>),
     /// A document update that is authorized, but whose content is not checked yet.
     Update(PushRequest),
+    /// An edit of blocks that is authorized and valid, but not yet turned into an update.
+    Edit(Box<Edit>),
 }
 
 impl AdmittedWrite {
@@ -34,7 +38,7 @@ impl AdmittedWrite {
 pub(super) async fn admit(ctx: &Context, asked: v1::CommitWrite) -> Result<AdmittedWrite, Fault> {
     let rule = "must set put_entry, add_to_entry, delete_entry, send_items, ack_deliveries, nack_deliveries, \
                 post_message, push_update, put_file, finish_upload, move_file, delete_file, append_to_stream, \
-                close_stream or update_job: make other writes in calls of their own";
+                close_stream, update_job or edit_blocks: make other writes in calls of their own";
     match asked.kind.ok_or_else(|| Fault::field_invalid("kind", rule))? {
         Kind::PutEntry(v1::PutEntryRequest { return_previous: true, .. })
         | Kind::AddToEntry(v1::AddToEntryRequest { return_previous: true, .. })
@@ -56,6 +60,12 @@ pub(super) async fn admit(ctx: &Context, asked: v1::CommitWrite) -> Result<Admit
         Kind::AppendToStream(request) => operation(ctx, request, "name").await,
         Kind::CloseStream(request) => operation(ctx, request, "name").await,
         Kind::UpdateJob(request) => operation(ctx, request, "name").await,
+        Kind::EditBlocks(request) => {
+            let (path, create) = (resolve_and_authorize_write(ctx, &request, "name")?, request.create.unwrap_or(true));
+            Ok(AdmittedWrite::Edit(Box::new(Edit { path, create, change: block_change(request)? })))
+        }
+        Kind::AddToTrash(request) => Ok(AdmittedWrite::Operation(Box::pin(held::add(ctx, request)).await?.into())),
+        Kind::TakeFromTrash(request) => Ok(AdmittedWrite::Operation(held::take(ctx, request)?.into())),
         Kind::PushUpdate(request) => {
             let path = resolve_and_authorize_write(ctx, &request, "name")?;
             let (create, update, author) = (request.create, request.update, ctx.claims.participant.clone());
