@@ -13,7 +13,9 @@ use bytes::Bytes;
 use conclave_proto::wire::Malformed;
 use conclave_room::{Command, Stamp};
 use conclave_types::limits::SLOTS;
-use conclave_types::{FeatureLevel, NameError, RoomNumber, RoomUid, Slot};
+use conclave_types::{
+    DocumentPath, FeatureLevel, NameError, ParticipantName, ProjectId, QueueName, RoomNumber, RoomUid, Slot,
+};
 
 mod decode;
 mod encode;
@@ -66,7 +68,24 @@ pub fn encode_batch(stamp: impl Into<Stamp>, commands: &[Command]) -> Bytes {
 /// Decodes the output of [`encode_batch`]. The items, updates and messages in the commands are slices of `entry`. Each
 /// slice keeps the whole entry in memory.
 pub fn decode_batch(entry: Bytes) -> Result<(Stamp, Vec<Command>), DecodeBatchError> {
-    decode::batch(&entry)
+    decode::batch(&entry, &mut RecentNames::default())
+}
+
+/// The last name of each kind that was decoded. Most commands repeat the same few names, which are then shared instead
+/// of being parsed again.
+#[derive(Default)]
+pub struct RecentNames {
+    participant: Option<ParticipantName>,
+    project: Option<ProjectId>,
+    queue: Option<QueueName>,
+    document: Option<DocumentPath>,
+}
+
+impl RecentNames {
+    /// Like [`decode_batch`], but shares names with the batches that were decoded before.
+    pub fn decode_batch(&mut self, entry: &Bytes) -> Result<(Stamp, Vec<Command>), DecodeBatchError> {
+        decode::batch(entry, self)
+    }
 }
 
 fn room_uid(slot_number: impl Into<u64>, room: u64) -> Decoded<RoomUid> {

@@ -15,10 +15,19 @@ use conclave_types::ShardId;
 use crate::session::frame;
 use crate::session::sends::Sends;
 use crate::state::{Actor, State, Warm};
-use crate::{Applied, Command, Operation, Origin, Outcome, Stamp, TableError, TableReads, request};
+use crate::{Applied, Command, NewValue, Operation, Origin, Outcome, Stamp, TableError, TableReads, request};
 
 /// Keys and their new values (`None` deletes), in key order, each key once.
 pub type Writes = Vec<(Vec<u8>, Option<Bytes>)>;
+
+/// Decides which effects a replica builds. The stored state never depends on it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Role {
+    #[default]
+    Leader,
+    /// Serves no client, and so omits the frequent effects that only wake consumers and watchers.
+    Follower,
+}
 
 /// Log entries of one shard whose changes are written together. Each entry sees the changes of the earlier entries.
 ///
@@ -32,7 +41,12 @@ impl<'a> Batch<'a> {
     /// Begins a batch over the stored state. `warm` is the previous batch's cache of decoded records. Fails if a newer
     /// software version wrote the state.
     pub fn new(shard: ShardId, reads: &'a dyn TableReads, warm: Warm) -> Result<Self, TableError> {
-        Ok(Batch { state: State::new(shard, reads, warm)? })
+        Ok(Batch { state: State::new(shard, reads, warm)? }.with_role(Role::Leader))
+    }
+
+    pub fn with_role(mut self, role: Role) -> Self {
+        self.state.set_role(role);
+        self
     }
 
     /// Applies the commands of one log entry, at the time and feature level that the leader recorded in `stamp`.
@@ -56,10 +70,17 @@ impl<'a> Batch<'a> {
         Ok(Applied { outcomes, effects, endings, clock: self.state.clock() })
     }
 
-    /// Returns the batch's writes and its cache of decoded records. The caller must write all of them to storage
-    /// atomically. Once the writes are stored, the next batch may reuse the cache.
+    /// Passes the batch's writes to `store`, in key order, and returns its cache of decoded records. The caller must
+    /// write all of them to storage atomically. Once the writes are stored, the next batch may reuse the cache.
+    pub fn finish_into(self, store: impl FnMut(&[u8], NewValue<'_>)) -> Warm {
+        self.state.finish(store)
+    }
+
+    /// Like [`Self::finish_into`], but collects the writes.
     pub fn finish(self) -> (Writes, Warm) {
-        self.state.finish()
+        let mut writes = Writes::new();
+        let warm = self.finish_into(|key, value| writes.push((key.to_vec(), value.into_bytes())));
+        (writes, warm)
     }
 }
 

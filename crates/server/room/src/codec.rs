@@ -45,9 +45,13 @@ pub(crate) trait Record: Sized {
     fn encode(&self) -> Bytes {
         const VERSION_BYTES: usize = 1;
         let mut writer = Writer::with_capacity(VERSION_BYTES + self.expected_bytes());
-        writer.u8(Self::VERSION);
-        self.write(&mut writer);
+        self.write_with_version(&mut writer);
         writer.finish()
+    }
+
+    fn write_with_version(&self, writer: &mut Writer) {
+        writer.u8(Self::VERSION);
+        self.write(writer);
     }
 
     fn decode(bytes: Bytes) -> Result<Self, TableError> {
@@ -152,6 +156,16 @@ impl Writer {
     /// Writes bytes without a length prefix. Only valid for the last field of a record.
     pub fn rest(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
+    }
+
+    /// Removes and returns the bytes from `start` on.
+    pub fn split_off(&mut self, start: usize) -> Bytes {
+        self.bytes.split_off(start).into()
+    }
+
+    pub fn clear_and_shrink_to(&mut self, bytes: usize) {
+        self.bytes.clear();
+        self.bytes.shrink_to(bytes);
     }
 
     pub fn finish(self) -> Bytes {

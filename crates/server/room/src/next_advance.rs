@@ -12,7 +12,7 @@ use conclave_types::{ShardId, Timestamp};
 
 use crate::keys::{Due, Keys, QueueTimer};
 use crate::state::ShardHeader;
-use crate::{TableError, TableReads, Writes};
+use crate::{TableError, TableReads};
 
 /// Longest time for which a cleanup timer waits after its deadline.
 pub(crate) const CLEANUP_DELAY_MS: u64 = 1_000;
@@ -38,12 +38,9 @@ pub fn next_advance(shard: ShardId, reads: &(impl TableReads + ?Sized)) -> Resul
     Ok(latest)
 }
 
-/// Returns the earliest deadline of the timers that `writes` adds or removes.
-pub fn earliest_changed_deadline(shard: ShardId, writes: &Writes) -> Result<Option<Timestamp>, TableError> {
-    let keys = Keys::new(shard);
-    let (from, end) = (keys.lowest_timer_key_for_deadline(Timestamp(0)), keys.timer_index_end_key());
-    let first = writes.get(writes.partition_point(|(key, _)| *key < from)).filter(|(key, _)| *key < end);
-    first.map(|(key, _)| Ok(keys.parse_timer_key(key)?.0)).transpose()
+/// Returns the deadline if writing or deleting `key` adds or removes a timer.
+pub fn timer_deadline(shard: ShardId, key: &[u8]) -> Option<Timestamp> {
+    Keys::new(shard).timer_deadline(key)
 }
 
 fn is_cleanup(due: &Due) -> bool {

@@ -5,65 +5,105 @@
 //! made without a savepoint cannot be undone. The store is unchanged until the caller applies the result of
 //! [`Overlay::finish`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
 use std::iter::Peekable;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 
 use bytes::Bytes;
 
-use crate::{Pairs, TableError, TableReads, Tables, Writes};
+use crate::codec::{Record, Writer};
+use crate::keys::Key;
+use crate::{Pairs, TableError, TableReads, Tables};
 
-/// A buffered write: the new value, or `None` for a deletion.
-type Written = Option<Bytes>;
+/// Size from which a value gets an allocation of its own, which is then shared instead of copied.
+const LARGE_VALUE_BYTES: usize = 2 << 10;
+
+/// The value that a batch writes under a key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NewValue<'a> {
+    Deleted,
+    Borrowed(&'a [u8]),
+    Shared(Bytes),
+}
+
+impl NewValue<'_> {
+    pub(crate) fn into_bytes(self) -> Option<Bytes> {
+        match self {
+            NewValue::Deleted => None,
+            NewValue::Borrowed(value) => Some(Bytes::copy_from_slice(value)),
+            NewValue::Shared(value) => Some(value),
+        }
+    }
+}
+
+/// A buffered write.
+#[derive(Clone)]
+enum Written {
+    Deleted,
+    /// The value's place in [`Buffers::values`].
+    Small(Range<usize>),
+    Shared(Bytes),
+}
 
 pub(crate) struct Overlay<'a> {
     reads: &'a dyn TableReads,
-    written: BTreeMap<Vec<u8>, Written>,
-    journal: Journal,
+    written: BTreeMap<Key, Written>,
+    buffers: Buffers,
     /// True while a savepoint is open, so that writes can be rolled back.
     is_journaled: bool,
 }
 
-/// Undo log for rolling back to the savepoint. One batch passes it on to the next, so that it rarely allocates.
+/// One batch passes these on to the next, so that a small batch hardly allocates.
 #[derive(Default)]
-pub(crate) struct Journal {
-    /// The keys that were written since the savepoint, joined.
-    keys: Vec<u8>,
-    /// For each of them, its start in `keys`, and its previous buffered write, if any.
-    writes: Vec<(usize, Option<Written>)>,
+pub(crate) struct Buffers {
+    /// The small values that were written, one after the other.
+    values: Writer,
+    /// The keys that were written since the savepoint, one after the other.
+    journaled_keys: Vec<u8>,
+    /// For each of them, its start in `journaled_keys`, and its previous buffered write, if any.
+    journal: Vec<(usize, Option<Written>)>,
 }
 
-impl Journal {
+impl Buffers {
     /// Sizes to which the buffers shrink between batches, so that one large command pins no memory.
-    const KEPT_BYTES: usize = 512;
+    const KEPT_VALUE_BYTES: usize = 4 << 10;
+    const KEPT_KEY_BYTES: usize = 512;
     const KEPT_WRITES: usize = 16;
 
-    fn clear(&mut self) {
-        self.keys.clear();
-        self.writes.clear();
+    fn clear_journal(&mut self) {
+        self.journaled_keys.clear();
+        self.journal.clear();
+    }
+
+    fn value(&self, written: Written) -> NewValue<'_> {
+        match written {
+            Written::Deleted => NewValue::Deleted,
+            Written::Small(place) => NewValue::Borrowed(self.values.written(&place)),
+            Written::Shared(value) => NewValue::Shared(value),
+        }
     }
 }
 
 impl<'a> Overlay<'a> {
-    pub fn new(reads: &'a dyn TableReads, journal: Journal) -> Self {
-        Overlay { reads, written: BTreeMap::new(), journal, is_journaled: false }
+    pub fn new(reads: &'a dyn TableReads, buffers: Buffers) -> Self {
+        Overlay { reads, written: BTreeMap::new(), buffers, is_journaled: false }
     }
 
     pub fn savepoint(&mut self) {
-        self.journal.clear();
+        self.buffers.clear_journal();
         self.is_journaled = true;
     }
 
     /// Releases the savepoint and keeps the writes made since. No write can be rolled back until the next savepoint.
     pub fn keep(&mut self) {
-        self.journal.clear();
+        self.buffers.clear_journal();
         self.is_journaled = false;
     }
 
     pub fn rollback(&mut self) {
         self.is_journaled = false;
-        while let Some((start, before)) = self.journal.writes.pop() {
-            let key = self.journal.keys.split_off(start);
+        while let Some((start, before)) = self.buffers.journal.pop() {
+            let key: Key = self.buffers.journaled_keys.drain(start..).collect();
             match before {
                 Some(written) => self.written.insert(key, written),
                 None => self.written.remove(&key),
@@ -71,22 +111,56 @@ impl<'a> Overlay<'a> {
         }
     }
 
-    pub fn finish(mut self) -> (Writes, Journal) {
-        self.journal.clear();
-        self.journal.keys.shrink_to(Journal::KEPT_BYTES);
-        self.journal.writes.shrink_to(Journal::KEPT_WRITES);
-        (self.written.into_iter().collect(), self.journal)
+    /// Passes each written key to `store` once, in key order.
+    pub fn finish(self, mut store: impl FnMut(&[u8], NewValue<'_>)) -> Buffers {
+        let Overlay { written, mut buffers, .. } = self;
+        for (key, written) in written {
+            store(&key, buffers.value(written));
+        }
+        buffers.clear_journal();
+        buffers.values.clear_and_shrink_to(Buffers::KEPT_VALUE_BYTES);
+        buffers.journaled_keys.shrink_to(Buffers::KEPT_KEY_BYTES);
+        buffers.journal.shrink_to(Buffers::KEPT_WRITES);
+        buffers
     }
 
-    pub fn put(&mut self, key: Vec<u8>, value: Bytes) {
-        self.write(key, Some(value));
+    pub fn put(&mut self, key: impl Into<Key>, value: Bytes) {
+        self.write(key.into(), Written::Shared(value));
     }
 
-    fn write(&mut self, key: Vec<u8>, written: Written) {
+    pub fn put_encoded(&mut self, key: impl Into<Key>, value: Writer) {
+        match value.len() {
+            length @ ..LARGE_VALUE_BYTES => self.put_with(key, |writer| writer.rest(value.written(&(0..length)))),
+            _ => self.put(key, value.finish()),
+        }
+    }
+
+    /// Stores a record, or deletes it if it is `None`.
+    pub fn set_record<T: Record>(&mut self, key: impl Into<Key>, record: Option<&T>) {
+        match record {
+            Some(record) => self.put_with(key, |writer| record.write_with_version(writer)),
+            None => self.write(key.into(), Written::Deleted),
+        }
+    }
+
+    /// Stores what `encode` appends to a writer, which may hold other values already.
+    pub fn put_with<R>(&mut self, key: impl Into<Key>, encode: impl FnOnce(&mut Writer) -> R) -> R {
+        let values = &mut self.buffers.values;
+        let start = values.len();
+        let result = encode(values);
+        let written = match values.len() - start {
+            ..LARGE_VALUE_BYTES => Written::Small(start..values.len()),
+            _ => Written::Shared(values.split_off(start)),
+        };
+        self.write(key.into(), written);
+        result
+    }
+
+    fn write(&mut self, key: Key, written: Written) {
         if self.is_journaled {
-            let start = self.journal.keys.len();
-            self.journal.keys.extend_from_slice(&key);
-            self.journal.writes.push((start, self.written.insert(key, written)));
+            let start = self.buffers.journaled_keys.len();
+            self.buffers.journaled_keys.extend_from_slice(&key);
+            self.buffers.journal.push((start, self.written.insert(key, written)));
         } else {
             self.written.insert(key, written);
         }
@@ -96,7 +170,7 @@ impl<'a> Overlay<'a> {
 impl TableReads for Overlay<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
         match self.written.get(key) {
-            Some(written) => Ok(written.clone()),
+            Some(written) => Ok(self.buffers.value(written.clone()).into_bytes()),
             None => self.reads.get(key),
         }
     }
@@ -105,28 +179,29 @@ impl TableReads for Overlay<'_> {
         if from >= to {
             return Box::new(std::iter::empty());
         }
-        let written = self.written.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to)));
-        Box::new(Merged { stored: self.reads.scan(from, to).peekable(), written: written.peekable() })
+        let written = self.written.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to))).peekable();
+        Box::new(Merged { stored: self.reads.scan(from, to).peekable(), written, buffers: &self.buffers })
     }
 }
 
 impl Tables for Overlay<'_> {
     fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
-        self.write(key, Some(value.into()));
+        self.write(key.into(), Written::Shared(value.into()));
     }
 
     fn delete(&mut self, key: Vec<u8>) {
-        self.write(key, None);
+        self.write(key.into(), Written::Deleted);
     }
 }
 
 /// Merges stored and buffered pairs in key order. A buffered write hides the stored value of the same key.
-struct Merged<'a, W: Iterator<Item = (&'a Vec<u8>, &'a Written)>> {
+struct Merged<'a> {
     stored: Peekable<Pairs<'a>>,
-    written: Peekable<W>,
+    written: Peekable<btree_map::Range<'a, Key, Written>>,
+    buffers: &'a Buffers,
 }
 
-impl<'a, W: Iterator<Item = (&'a Vec<u8>, &'a Written)>> Iterator for Merged<'a, W> {
+impl Iterator for Merged<'_> {
     type Item = Result<(Bytes, Bytes), TableError>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -140,8 +215,9 @@ impl<'a, W: Iterator<Item = (&'a Vec<u8>, &'a Written)>> Iterator for Merged<'a,
                 }
                 _ => {}
             }
-            if let Some((key, Some(value))) = self.written.next() {
-                return Some(Ok((Bytes::copy_from_slice(key), value.clone())));
+            let (key, written) = self.written.next()?;
+            if let Some(value) = self.buffers.value(written.clone()).into_bytes() {
+                return Some(Ok((Bytes::copy_from_slice(key), value)));
             }
         }
     }
@@ -183,12 +259,13 @@ mod tests {
         ) {
             let mut tables = MemoryTables::default();
             stored.iter().for_each(|(key, value)| tables.put(vec![*key], vec![*value]));
-            let mut overlay = Overlay::new(&tables, Journal::default());
+            let mut overlay = Overlay::new(&tables, Buffers::default());
             let (mut model, mut saved) = (stored, None);
             for step in steps {
                 match step {
                     Step::Put(key, value) => {
-                        Tables::put(&mut overlay, vec![key], vec![value]);
+                        let bytes = vec![value; if value % 4 == 0 { LARGE_VALUE_BYTES } else { 1 }];
+                        overlay.put_with(vec![key], |writer| writer.rest(&bytes));
                         model.insert(key, value);
                     }
                     Step::Delete(key) => {
@@ -215,7 +292,8 @@ mod tests {
             for key in 0..16u8 {
                 prop_assert_eq!(overlay.get(&[key]).unwrap().map(|v| v[0]), model.get(&key).copied());
             }
-            let (writes, _) = overlay.finish();
+            let mut writes = Vec::new();
+            overlay.finish(|key, value| writes.push((key.to_vec(), value.into_bytes())));
             tables.write(writes);
             let after: BTreeMap<u8, u8> = tables.dump().into_iter().map(|(k, v)| (k[0], v[0])).collect();
             prop_assert_eq!(after, model);

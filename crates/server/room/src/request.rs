@@ -9,6 +9,7 @@ mod filter;
 use bytes::Bytes;
 use conclave_types::limits::REQUEST_ID_EXPIRY_MS;
 use conclave_types::{DocumentPath, FeatureLevel, ParticipantName, ProjectId, Revision, RoomUid, Slot, Timestamp};
+use smallvec::SmallVec;
 
 use crate::advance::Budget;
 use crate::codec::{Reader, Record, Writer};
@@ -41,7 +42,7 @@ struct StoredRequestTarget {
     /// Name of the queue or document that the request addresses, or of the room that it creates. Empty if the request
     /// addresses an existing room as a whole. The name is needed because different queues use the same item numbers.
     /// Without it, a stored result for one queue could be mistaken for a result for another queue.
-    name: Bytes,
+    name: SmallVec<[u8; 32]>,
 }
 
 impl StoredRequestTarget {
@@ -53,11 +54,11 @@ impl StoredRequestTarget {
     fn new(kind: u8, target: Target<'_>) -> Option<StoredRequestTarget> {
         let (slot, room, name) = match target {
             Target::Shard => return None,
-            Target::NewRoom(slot, name) => (slot, 0, Bytes::copy_from_slice(name.as_bytes())),
-            Target::Room(room) => (room.slot, room.number.0, Bytes::new()),
-            Target::Child(room, name) => (room.slot, room.number.0, Bytes::copy_from_slice(name)),
-            Target::Job(room, job) => (room.slot, room.number.0, job.to_string().into()),
-            Target::RoomKey(room, key) => (room.slot, room.number.0, Bytes::copy_from_slice(&key.0.to_be_bytes())),
+            Target::NewRoom(slot, name) => (slot, 0, name.as_bytes().into()),
+            Target::Room(room) => (room.slot, room.number.0, SmallVec::new()),
+            Target::Child(room, name) => (room.slot, room.number.0, name.into()),
+            Target::Job(room, job) => (room.slot, room.number.0, job.to_string().into_bytes().into()),
+            Target::RoomKey(room, key) => (room.slot, room.number.0, key.0.to_be_bytes()[..].into()),
         };
         Some(StoredRequestTarget { kind, slot: slot.0.into(), room, name })
     }
@@ -78,7 +79,7 @@ impl Record for StoredRequest {
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (kind, slot, room, name) = (reader.u8()?, reader.varint()?, reader.varint()?, reader.bytes()?);
-        let target = StoredRequestTarget { kind, slot, room, name };
+        let target = StoredRequestTarget { kind, slot, room, name: name[..].into() };
         Ok(StoredRequest { target, outcome: reader.rest() })
     }
 }
@@ -91,11 +92,15 @@ pub(crate) fn run(
     operation: Operation,
 ) -> Result<Outcome, TableError> {
     let Some(target) = StoredRequestTarget::of(&operation) else { return operation.transact(state) };
-    let id = Keys::request_id(project, participant, request_id);
-    let key = state.keys.request(&id);
-    if state.may_have_stored_request(&id)?
+    // An operation never runs a request, so the id stays the last one of the list.
+    let start = state.unscheduled_requests.len();
+    Keys::append_request_id(project, participant, request_id, &mut state.unscheduled_requests);
+    let key = state.keys.request(&state.unscheduled_requests[start..]);
+    let id = &key[key.len() - (state.unscheduled_requests.len() - start)..];
+    if state.may_have_stored_request(id)?
         && let Some(kept) = load::<StoredRequest>(&state.overlay, &key)?
     {
+        state.unscheduled_requests.truncate(start);
         return if kept.target == target {
             stored_outcome::decode(kept.outcome)
         } else {
@@ -103,10 +108,13 @@ pub(crate) fn run(
         };
     }
     let outcome = operation.transact(state)?;
-    state.overlay.put(key, StoredRequest { target, outcome: stored_outcome::encode(&outcome)? }.encode());
     let deadline = expiry(state);
-    state.requests.insert(&id, deadline);
-    state.unscheduled_requests.extend(id);
+    state.requests.insert(id, deadline);
+    state.overlay.put_with(key, |writer| {
+        // The outcome is the last field.
+        StoredRequest { target, outcome: Bytes::new() }.write_with_version(writer);
+        stored_outcome::write(&outcome, writer)
+    })?;
     if state.level < FeatureLevel(4) || state.unscheduled_requests.len() >= TIMER_BYTES {
         schedule_expiry(state);
     }
@@ -115,9 +123,14 @@ pub(crate) fn run(
 
 /// Sets one timer for the requests that have none yet. They are from one log entry, and so expire together.
 pub(crate) fn schedule_expiry(state: &mut State<'_>) {
-    let ids = std::mem::take(&mut state.unscheduled_requests);
-    if !ids.is_empty() {
-        state.schedule(expiry(state), &Due::Request(ids));
+    if state.unscheduled_requests.is_empty() {
+        return;
+    }
+    let due = Due::Request(std::mem::take(&mut state.unscheduled_requests));
+    state.schedule(expiry(state), &due);
+    if let Due::Request(mut buffer) = due {
+        buffer.clear();
+        state.unscheduled_requests = buffer;
     }
 }
 
@@ -182,7 +195,7 @@ mod tests {
     #[test]
     fn encoding_of_a_stored_request_is_stable() {
         let kept = StoredRequest {
-            target: StoredRequestTarget { kind: 4, slot: 5, room: 6, name: "q".into() },
+            target: StoredRequestTarget { kind: 4, slot: 5, room: 6, name: b"q"[..].into() },
             outcome: Bytes::from_static(&[3, 1]),
         };
         assert_eq!(&kept.encode()[..], [2, 4, 5, 6, 1, b'q', 3, 1]);

@@ -57,12 +57,6 @@ const ENTRIES_DELETED: u8 = 90;
 
 /// Encodes an outcome for storage. Fails for the outcomes of leasing items, resuming a session and running timers.
 /// Those outcomes are never stored, because a retry computes them again.
-pub(crate) fn encode(outcome: &Outcome) -> Result<Bytes, TableError> {
-    let mut writer = Writer::default();
-    write(outcome, &mut writer)?;
-    Ok(writer.finish())
-}
-
 pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableError> {
     match outcome {
         Outcome::RoomCreated { room, revision } => {
@@ -200,6 +194,13 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+pub(crate) fn encode(outcome: &Outcome) -> Result<Bytes, TableError> {
+    let mut writer = Writer::default();
+    write(outcome, &mut writer)?;
+    Ok(writer.finish())
 }
 
 fn write_kind_and_revision(writer: &mut Writer, kind: u8, revision: Revision) {

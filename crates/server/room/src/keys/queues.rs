@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use conclave_types::{QueueName, RoomUid, Timestamp};
 
-use super::{Keys, Tag, escape, parse_trailing_name, take, unescape};
+use super::{Keys, Tag, escape, extensible, parse_trailing_name, take, unescape};
 use crate::TableError;
 use crate::codec::{Record, damaged};
 
@@ -36,9 +36,7 @@ impl Keys {
     }
 
     fn queue(&self, room: RoomUid, tag: Tag, queue: QueueNumber, capacity: usize) -> Vec<u8> {
-        let mut key = self.room(room, tag, 4 + capacity);
-        key.extend_from_slice(&queue.0.to_be_bytes());
-        key
+        extensible(&self.inline_queue(room, tag, queue), capacity)
     }
 
     pub fn queue_header(&self, room: RoomUid, queue: QueueNumber) -> Vec<u8> {
@@ -46,9 +44,7 @@ impl Keys {
     }
 
     fn item_key_with_tag(&self, room: RoomUid, tag: Tag, queue: QueueNumber, item: u64) -> Vec<u8> {
-        let mut key = self.queue(room, tag, queue, 8);
-        key.extend_from_slice(&item.to_be_bytes());
-        key
+        self.inline_item(room, tag, queue, item).to_vec()
     }
 
     pub fn item(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Vec<u8> {

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_types::{ParticipantName, Revision, Timestamp};
+use smallvec::SmallVec;
 
 use super::item::{DisconnectMark, read_receiver_and_lease_fields, write_receiver_and_lease_fields};
 use super::{DeliveryHistory, InFlightRecord, Item};
@@ -347,7 +348,7 @@ pub(crate) struct PackBuilder {
     send_time: Timestamp,
     /// The room's revision at which the most recently added item was sent.
     revision: Revision,
-    sizes: Vec<u32>,
+    sizes: SmallVec<[u32; 4]>,
     bodies: Writer,
 }
 
@@ -358,7 +359,7 @@ impl PackBuilder {
         let mut bodies = Writer::with_capacity(512);
         bodies.u8(Bodies::VERSION);
         write_sender_and_send_time(sender, send_time, &mut bodies);
-        PackBuilder { first, sender: sender.clone(), send_time, revision: Revision(0), sizes: Vec::new(), bodies }
+        PackBuilder { first, sender: sender.clone(), send_time, revision: Revision(0), sizes: SmallVec::new(), bodies }
     }
 
     /// True if the item can be appended to this pack (a batch of items that are stored together). The item's number
@@ -380,9 +381,9 @@ impl PackBuilder {
 
     /// Returns the two records that store this batch of items. The first holds the delivery state, with all items
     /// undelivered. The second holds the encoded item bodies.
-    pub fn close(self) -> (Pack, Bytes) {
+    pub fn close(self) -> (Pack, Writer) {
         let fresh = PackItemSet::first(self.sizes.len() as u32);
-        (Pack { sizes: self.sizes.into(), fresh, leases: Vec::new() }, self.bodies.finish())
+        (Pack { sizes: self.sizes[..].into(), fresh, leases: Vec::new() }, self.bodies)
     }
 }
 
@@ -403,6 +404,7 @@ mod tests {
         open.add(Revision(301), b"two");
         open.add(Revision(301), b"three");
         let (mut pack, bodies) = open.close();
+        let bodies = bodies.finish();
         assert_eq!(&bodies[..], b"\x01\x03ann\x05\xac\x02\x03one\x01\x03two\x00\x05three");
         let decoded = Bodies::decode(bodies.clone()).unwrap();
         assert_eq!((decoded.encode(), &decoded.item(2).unwrap().item[..]), (bodies, &b"three"[..]));

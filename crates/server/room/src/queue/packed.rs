@@ -10,7 +10,7 @@ use super::pack::{Bodies, ItemBatchLease, MAX_PACK_ITEMS, Pack, PackBuilder, Pac
 use super::place::{PositionInSharedRecord, ReadyItem};
 use super::{DeliveryHistory, InFlightRecord, Item, Queue, QueueHeader};
 use crate::codec::{Record, damaged};
-use crate::keys::{Keys, QueueNumber};
+use crate::keys::{Keys, QueueNumber, Tag};
 use crate::state::{State, load};
 use crate::{TableError, TableReads};
 
@@ -55,7 +55,7 @@ impl Queue {
         let Some(open) = self.open.take() else { return };
         let first = open.first;
         let (pack, bodies) = open.close();
-        state.overlay.put(state.keys.bodies(self.room, self.number, first), bodies);
+        state.overlay.put_encoded(state.keys.inline_item(self.room, Tag::Bodies, self.number, first), bodies);
         state.set_pack(self.room, self.number, first, pack);
     }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_types::{ParticipantName, QueueName, Revision, RoomUid, SessionId};
 
 use crate::keys::QueueNumber;
-use crate::{CommitSpan, Effect, Origin};
+use crate::{Change, ChangeKind, CommitSpan, Effect, Origin, Role};
 
 /// Participant and session that watchers see as the author of a change.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -44,6 +44,7 @@ type QueueId = (RoomUid, QueueNumber);
 
 #[derive(Default)]
 pub(super) struct Effects {
+    pub role: Role,
     kept: Vec<Effect>,
     queues_woken: BTreeSet<(RoomUid, QueueName)>,
     consumers_freed: BTreeSet<(RoomUid, QueueName, String)>,
@@ -57,11 +58,19 @@ pub(super) struct Effects {
 
 impl Effects {
     pub fn emit(&mut self, effect: Effect) {
-        self.of_command.push(effect);
+        let is_for_clients = match &effect {
+            Effect::Changed(Change { kind, .. }) => !matches!(kind, ChangeKind::DocumentUpdated { .. }),
+            other => matches!(other, Effect::QueueReady { .. } | Effect::ConsumerFreed { .. }),
+        };
+        if self.role == Role::Leader || !is_for_clients {
+            self.of_command.push(effect);
+        }
     }
 
     pub fn queue_changed(&mut self, room: RoomUid, queue: QueueNumber) {
-        self.changed_by_command.push((room, queue));
+        if self.role == Role::Leader {
+            self.changed_by_command.push((room, queue));
+        }
     }
 
     pub fn record_commit_revision_range(&mut self, room: RoomUid, span: CommitSpan) {

@@ -14,7 +14,7 @@ use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::entry::StateHeader;
 use crate::keys::QueueNumber;
 use crate::message::MessageLogSummary;
-use crate::overlay::Journal;
+use crate::overlay::Buffers;
 use crate::queue::consumer::ConsumerRecord;
 use crate::queue::{AckedBlock, InFlightRecord, Pack, QueueHeader};
 use crate::request::RequestFilter;
@@ -46,7 +46,8 @@ pub struct Warm {
     pub(super) records: Records,
     pub requests: RequestFilter,
     /// Empty buffers, kept for their memory.
-    pub(super) journal: Journal,
+    pub(super) buffers: Buffers,
+    pub(super) unscheduled_requests: Vec<u8>,
     pub(super) effects: Effects,
 }
 

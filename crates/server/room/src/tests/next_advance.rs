@@ -3,7 +3,7 @@ use conclave_types::limits::{ACK_RETENTION_MS, DEFAULT_DEDUPLICATION_WINDOW_MS, 
 
 use super::harness::*;
 use crate::next_advance::{CLEANUP_DELAY_MS, MAX_TIMERS_READ};
-use crate::{Command, Outcome, apply, earliest_changed_deadline, next_advance};
+use crate::{Command, Outcome, apply, next_advance, timer_deadline};
 
 fn planned(shard: &Shard) -> Option<u64> {
     next_advance(SHARD, &shard.tables).unwrap().map(|time| time.0)
@@ -77,7 +77,7 @@ fn planning_reads_a_bounded_number_of_timers() {
 fn earliest_changed_deadline_covers_added_and_removed_timers() {
     let changed = |shard: &Shard, commands: Vec<Command>| {
         let (_, writes) = apply(SHARD, Timestamp(shard.now), commands, &shard.tables).unwrap();
-        earliest_changed_deadline(SHARD, &writes).unwrap().map(|deadline| deadline.0)
+        writes.iter().find_map(|(key, _)| timer_deadline(SHARD, key)).map(|deadline| deadline.0)
     };
     let mut shard = Shard::with_room();
     assert_eq!(changed(&shard, vec![send(&["a"]).into()]), None);
