@@ -12,11 +12,13 @@ const SLOT_SHIFT: u32 = u64::BITS - SLOTS.trailing_zeros();
 /// The slot of a room: the top 14 bits of XXH3-64 over `length of project (u16, little endian) ‖ project ‖ room`.
 pub fn slot(project: &ProjectId, room: &RoomName) -> Slot {
     let (project, room) = (project.as_bytes(), room.as_bytes());
-    let mut bytes = Vec::with_capacity(2 + project.len() + room.len());
-    bytes.extend_from_slice(&(project.len() as u16).to_le_bytes());
-    bytes.extend_from_slice(project);
-    bytes.extend_from_slice(room);
-    Slot((xxh3_64(&bytes) >> SLOT_SHIFT) as u16)
+    // Each name has at most 63 bytes.
+    let (mut bytes, mut end) = ([0; 2 + 2 * 63], 0);
+    for part in [&(project.len() as u16).to_le_bytes(), project, room] {
+        bytes[end..][..part.len()].copy_from_slice(part);
+        end += part.len();
+    }
+    Slot((xxh3_64(&bytes[..end]) >> SLOT_SHIFT) as u16)
 }
 
 /// Returns the shard that a hash slot belongs to. Each shard covers a contiguous range of slots, and all ranges have

@@ -96,11 +96,13 @@ impl Group {
         }
         let members = self.0.members();
         let hosts = self.0.log.disk_reports.listed_hosts.lock();
-        disks.retain(|(replica, _)| is_voter(&members, *replica));
+        // openraft builds several sets for each call of `voter_ids`.
+        let voters: Vec<u64> = members.voter_ids().collect();
+        disks.retain(|(replica, _)| voters.contains(&replica.0));
         let is_dispensable = |(replica, space): &(ReplicaId, DiskSpace)| {
             space.is_reserve_used_up() || (!hosts.is_empty() && !hosts.contains_key(replica))
         };
-        if disks.iter().filter(|disk| is_dispensable(disk)).count() * 2 < members.voter_ids().count() {
+        if disks.iter().filter(|disk| is_dispensable(disk)).count() * 2 < voters.len() {
             disks.retain(|disk| !is_dispensable(disk));
         }
         let (replica, space) = disks.into_iter().min_by_key(|(_, space)| (space.spare_bytes(), space.free_bytes))?;

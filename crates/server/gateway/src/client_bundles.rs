@@ -81,7 +81,9 @@ fn decode(request: Run) -> Result<Vec<BundledCall>, Status> {
 impl Bundle {
     /// Returns `None` if the client has gone.
     async fn answer_all(&self, calls: Vec<BundledCall>, parts: &mpsc::Sender<Part>) -> Option<()> {
-        let running: FuturesUnordered<_> = (0..).zip(calls).map(|(index, call)| self.answer(index, call)).collect();
+        let requests = Run::of_each(calls.iter().map(|call| &call.request[..]));
+        let answer = |((index, call), request)| self.answer(index, call, request);
+        let running: FuturesUnordered<_> = (0..).zip(calls).zip(requests).map(answer).collect();
         let mut running = running.ready_chunks(MAX_BUNDLED_CALLS);
         while let Some(ready) = running.next().await {
             let (mut answers, mut bytes) = (Vec::with_capacity(ready.len()), 0);
@@ -104,8 +106,8 @@ impl Bundle {
     }
 
     /// The answer counts at once, so that the next large read of the bundle is refused if the caller's share is used.
-    async fn answer(&self, call_index: u32, call: BundledCall) -> (BundledAnswer, Charge) {
-        let (response, status) = match self.run(call_index, &call).await {
+    async fn answer(&self, call_index: u32, call: BundledCall, request: Run) -> (BundledAnswer, Charge) {
+        let (response, status) = match self.run(call_index, &call, request).await {
             Ok(response) => (response.slice(PREFIX_BYTES.min(response.len())..), None),
             Err(status) => (Bytes::new(), Some(to_session_frame_status(&status))),
         };
@@ -113,14 +115,14 @@ impl Bundle {
         (BundledAnswer { call_index, response, status }, charge)
     }
 
-    async fn run(&self, index: u32, bundled: &BundledCall) -> Result<Bytes, Status> {
+    async fn run(&self, index: u32, bundled: &BundledCall, request: Run) -> Result<Bytes, Status> {
         let Bundle { core, authority, caller, headers } = self;
         let (method, timeout) = validate(index, bundled)?;
         let place = answer::admit(core, caller, method)?;
         let call = Call::new(core, caller, method.path, headers);
         let own_deadline = timeout.map(|timeout| core.clock.monotonic() + timeout);
         let call = Call { deadline: call.deadline.into_iter().chain(own_deadline).min(), is_bundled: true, ..call };
-        answer::answer(authority, call, method, headers, place, ready(Ok(Run::of_message(&bundled.request)))).await
+        answer::answer(authority, call, method, headers, place, ready(Ok(request))).await
     }
 }
 

@@ -123,6 +123,16 @@ impl Run {
         Run(prefixed(message))
     }
 
+    /// Returns a run for each encoded message. The runs share one allocation.
+    pub fn of_each<'a>(messages: impl Iterator<Item = &'a [u8]> + Clone) -> Vec<Run> {
+        let mut bytes = BytesMut::with_capacity(messages.clone().map(|message| PREFIX_BYTES + message.len()).sum());
+        let run = |message| {
+            put_prefixed(message, &mut bytes);
+            Run(bytes.split().freeze())
+        };
+        messages.map(run).collect()
+    }
+
     /// Makes the messages count in `charge` until they are dropped.
     pub fn counted(self, charge: Charge) -> Run {
         Run(charge.attach(self.0))
@@ -218,10 +228,14 @@ impl Iterator for Messages<'_> {
 /// Adds the gRPC prefix to an encoded message.
 pub fn prefixed(message: &[u8]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + message.len());
+    put_prefixed(message, &mut bytes);
+    bytes.freeze()
+}
+
+fn put_prefixed(message: &[u8], bytes: &mut BytesMut) {
     bytes.put_u8(0);
     bytes.put_u32(u32::try_from(message.len()).expect("a message is far below 4 GiB"));
     bytes.put_slice(message);
-    bytes.freeze()
 }
 
 /// Encodes a protobuf message with its gRPC prefix.

@@ -39,7 +39,8 @@ pub struct UserAccount {
     project: Arc<Project>,
     /// Empty unless the caller may reach the room, so that nobody uses up the quota of a foreign room.
     room: String,
-    participant: String,
+    /// `None` if it is that of `claims`.
+    participant: Option<String>,
     credential: String,
     origin: Origin,
     claims: Option<Arc<Claims>>,
@@ -62,9 +63,15 @@ fn method_of_frame(field: u32) -> Option<&'static Method> {
 }
 
 impl UserAccount {
+    fn participant(&self) -> &str {
+        let of_claims = || self.claims.as_ref().map(|claims| claims.participant.as_str());
+        self.participant.as_deref().or_else(of_claims).unwrap_or_default()
+    }
+
     pub fn new(ledger: &Ledger, user: User<'_>) -> UserAccount {
         let User { project, room, participant, credential, origin, claims } = user;
         let is_foreign = claims.as_ref().is_some_and(|claims| !claims.rooms.include(room));
+        let is_named = claims.as_ref().is_some_and(|claims| claims.participant.as_str() == participant);
         // The claims of the operator's token name no real project.
         let has_project = origin != Origin::Operator || credential != "operator";
         let project = ledger.project(if has_project { project } else { NO_PROJECT });
@@ -73,7 +80,7 @@ impl UserAccount {
             ledger: ledger.clone(),
             project,
             room: if is_foreign { String::new() } else { room.to_owned() },
-            participant: participant.to_owned(),
+            participant: (!is_named).then(|| participant.to_owned()),
             subjects: OnceLock::new(),
             is_billed: (has_project && (origin != Origin::Internal || !participant.starts_with("conclave-"))).into(),
             is_connected: false.into(),
@@ -88,7 +95,7 @@ impl UserAccount {
     }
 
     fn subjects(&self) -> &[Subject] {
-        self.subjects.get_or_init(|| subjects(&self.project.id, &self.room, &self.participant))
+        self.subjects.get_or_init(|| subjects(&self.project.id, &self.room, self.participant()))
     }
 
     /// Applies the limits on stored bytes and on the rate to a message that stands for `count` requests.
@@ -195,7 +202,7 @@ impl UserAccount {
 
     fn refuse(&self, operation: &str, resource: &str, error: ApiError) -> ApiError {
         // A job tries again by itself, which is no further request.
-        if self.origin != Origin::Internal || self.participant != "conclave-worker" {
+        if self.origin != Origin::Internal || self.participant() != "conclave-worker" {
             self.project.refused.fetch_add(1, Relaxed);
         }
         self.ledger.shared.instruments.count_refusal(&error);
@@ -209,7 +216,7 @@ impl UserAccount {
             kind: kind.into(),
             method: operation.into(),
             resource: resource.into(),
-            participant: self.participant.clone(),
+            participant: self.participant().to_owned(),
             credential: self.credential.clone(),
             ..audit::from_peer(self.peer)
         }
@@ -219,7 +226,14 @@ impl UserAccount {
     fn record_change(&self, event: AuditEvent) {
         let named = event.resource.strip_prefix("projects/").and_then(|rest| rest.split('/').next());
         let project = match named.filter(|_| self.origin == Origin::Operator) {
-            Some(_) if matches!(event.method.as_str(), "CreateProject" | "DeleteProject") => None,
+            Some(_)
+                if matches!(
+                    event.method.as_str(),
+                    "CreateProject" | "DeleteProject" | "RestoreProject" | "PurgeProject"
+                ) =>
+            {
+                None
+            }
             Some(id) => self.ledger.find(id),
             None => Some(self.project.clone()),
         };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_auth::CLAIMS_HEADER;
+use conclave_auth::Claims;
 use conclave_proto::internal::v1::bundle_service_server::BundleService;
 use conclave_proto::internal::v1::{BundledAnswer, BundledCall, CallBundleRequest, CallBundleResponse};
 use conclave_proto::status::ApiError;
@@ -70,6 +71,7 @@ impl Bundles {
             // stall them while they hold locks.
             let (own, answers) = (self.clone(), answers.clone());
             tokio::spawn(async move {
+                let claims: Vec<_> = claims.into_iter().take(MAX_CALLS).map(|one| own.verify(one)).collect();
                 let (own, claims) = (&own, &claims);
                 let calls = started.into_iter().map(|(call, index, space)| async move {
                     space.send(answer(index, own.run(call, claims).await));
@@ -79,13 +81,16 @@ impl Bundles {
         }
     }
 
-    async fn run(&self, call: BundledCall, claims: &[Bytes]) -> Result<Bytes, Status> {
+    fn verify(&self, claims: Bytes) -> Result<Arc<Claims>, Status> {
+        let claims = HeaderValue::from_maybe_shared(claims).map_err(|_| Fault::token_invalid())?;
+        Ok(self.api.serving.claims(&MetadataMap::from_headers(HeaderMap::from_iter([(CLAIMS, claims)])))?)
+    }
+
+    async fn run(&self, call: BundledCall, claims: &[Result<Arc<Claims>, Status>]) -> Result<Bytes, Status> {
         let _place = self.places.try_acquire().map_err(|_| Fault::overloaded(OVERLOADED_RETRY))?;
         let claims = claims.get(call.claims_index as usize).ok_or_else(Fault::token_missing)?;
-        let claims = HeaderValue::from_maybe_shared(claims.clone()).map_err(|_| Fault::token_invalid())?;
-        let metadata = MetadataMap::from_headers(HeaderMap::from_iter([(CLAIMS, claims)]));
         let start = find_write(&call.path).ok_or_else(|| ApiError::unimplemented("the method"))?;
-        Ok(start(&self.api, metadata, call.request).await?.0)
+        Ok(start(&self.api, claims.clone()?, call.request).await?.0)
     }
 }
 

@@ -1,13 +1,15 @@
 //! Serves unary calls on encoded messages, so that tonic's server code is compiled once and not for each method.
 
+use std::sync::Arc;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use conclave_auth::Claims;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
 use futures::future::BoxFuture;
 use prost::Message;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::metadata::MetadataMap;
 
 use super::calls::{PublicApi, Unary};
 use crate::memory::MemoryShare;
@@ -21,18 +23,16 @@ const COUNTED_BYTES: usize = 16 << 10;
 pub struct Prefixed(pub Bytes, pub Option<MemoryShare>);
 
 /// Starts one method on an encoded request.
-pub type Start = for<'a> fn(&'a PublicApi, MetadataMap, Bytes) -> BoxFuture<'a, Result<Prefixed, Status>>;
+pub type Start = for<'a> fn(&'a PublicApi, Arc<Claims>, Bytes) -> BoxFuture<'a, Result<Prefixed, Status>>;
 
 pub fn start<R: Unary>(
     api: &PublicApi,
-    metadata: MetadataMap,
+    claims: Arc<Claims>,
     request: Bytes,
 ) -> BoxFuture<'_, Result<Prefixed, Status>> {
     Box::pin(async move {
         let bytes = request.len();
         let request = R::decode(request).map_err(|error| ApiError::new(ErrorReason::Malformed, error.to_string()))?;
-        let claims = api.serving.claims(&metadata)?;
-        drop(metadata);
         let response = api.unary(claims.clone(), request, bytes).await?;
         let length = response.encoded_len();
         let mut prefixed = BytesMut::with_capacity(PREFIX_BYTES + length);
