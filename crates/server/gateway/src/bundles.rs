@@ -73,7 +73,8 @@ impl Write {
         Write { host, has_company: false }
     }
 
-    /// Marks a write that a client has sent together with others, so that waiting for more would gain little.
+    /// Marks a write that a client has sent together with others, so that they share a stream and a log entry, and
+    /// waiting for more would gain little.
     pub fn with_its_company(mut self) -> Write {
         self.has_company = true;
         self
@@ -99,7 +100,7 @@ impl Write {
         let bundler = &self.host.bundler;
         let mut queue = bundler.queue.lock();
         queue.take_if(|queue| queue.is_closed());
-        if queue.is_none() && bundler.in_flight.load(Ordering::Relaxed) >= BUSY_WRITES {
+        if queue.is_none() && (self.has_company || bundler.in_flight.load(Ordering::Relaxed) >= BUSY_WRITES) {
             let (sender, writes) = mpsc::channel(MAX_UNSENT);
             tokio::spawn(run_stream(self.host.clone(), Unsent { first: None, writes }));
             *queue = Some(sender);

@@ -14,8 +14,10 @@ use tokio::time::Instant;
 const MAX_GRANT: u32 = 64;
 /// Time between the ends of jobs up to which free places are gathered.
 const QUICK_SUCCESSION: Duration = Duration::from_millis(50);
-/// Longest time for which a free place waits for others.
+/// Time for which a free place waits for others, besides twice the time of the last grant. The places that it waits for
+/// need about that long for their leases and acknowledgements.
 const GATHER_TIME: Duration = Duration::from_millis(2);
+const MAX_GATHER_TIME: Duration = Duration::from_millis(20);
 
 pub struct Credit {
     window: u32,
@@ -24,6 +26,8 @@ pub struct Credit {
     /// The last two times at which the worker came to hold fewer items, the later one first.
     ends: [Option<Instant>; 2],
     gathers_until: Option<Instant>,
+    /// Time that a host took for the last grant.
+    grant_time: Duration,
 }
 
 #[derive(Default)]
@@ -37,11 +41,19 @@ struct Share {
     allows_suspect: bool,
     /// The host with the oldest grant is next.
     last_grant: u64,
+    granted_at: Option<Instant>,
 }
 
 impl Credit {
     pub fn new(window: u32) -> Credit {
-        Credit { window, hosts: BTreeMap::new(), grants: 0, ends: [None; 2], gathers_until: None }
+        Credit {
+            window,
+            hosts: BTreeMap::new(),
+            grants: 0,
+            ends: [None; 2],
+            gathers_until: None,
+            grant_time: Duration::ZERO,
+        }
     }
 
     pub fn set_hosts<'a>(&mut self, hosts: impl Iterator<Item = &'a Arc<str>>) {
@@ -56,6 +68,9 @@ impl Credit {
         if let Some(share) = self.hosts.get_mut(host) {
             if held < share.held {
                 self.ends = [Some(Instant::now()), self.ends[0]];
+            }
+            if let Some(granted_at) = share.granted_at.take_if(|_| ends_grant) {
+                self.grant_time = granted_at.elapsed();
             }
             let granted = if ends_grant { 0 } else { share.granted };
             *share = Share { is_heard: true, has_work, held, granted, holds_suspect, ..*share };
@@ -84,7 +99,8 @@ impl Credit {
         let is_quick = self.ends[1].is_some_and(|end| now - end < QUICK_SUCCESSION);
         // A host that hangs keeps its grant, so half of the window stays for the others.
         let portion = self.window.div_ceil(2).min(MAX_GRANT);
-        let gathers_until = self.gathers_until.take().unwrap_or(now + GATHER_TIME);
+        let gathers_until =
+            self.gathers_until.take().unwrap_or(now + MAX_GATHER_TIME.min(GATHER_TIME + 2 * self.grant_time));
         let mut asking: Vec<_> =
             self.hosts.iter_mut().filter(|(_, share)| share.has_work && share.granted == 0).collect();
         asking.sort_by_key(|(_, share)| share.last_grant);
@@ -98,6 +114,7 @@ impl Credit {
         for (hosts_left, (host, share)) in (1..=asking.len() as u32).rev().zip(asking) {
             self.grants += 1;
             (share.granted, share.last_grant) = (free.div_ceil(hosts_left).min(most), self.grants);
+            share.granted_at = Some(now);
             share.allows_suspect = std::mem::take(&mut allows_suspect);
             free -= share.granted;
             grants.push((host.clone(), share.granted));
@@ -154,6 +171,19 @@ mod tests {
         assert_eq!(credit.grant(), []);
         tokio::time::sleep_until(credit.gathers_until().unwrap()).await;
         assert_eq!(credit.grant(), [("b".into(), 2)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn places_are_gathered_longer_where_grants_take_longer_but_within_a_bound() {
+        for (grant_ms, gather_ms) in [(0, 2), (3, 8), (30, 20)] {
+            let mut credit = with_quick_jobs();
+            holds(&mut credit, "a", 1);
+            assert_eq!(credit.grant(), [("a".into(), 5)]);
+            tokio::time::advance(Duration::from_millis(grant_ms)).await;
+            holds(&mut credit, "a", 5);
+            assert_eq!(credit.grant(), []);
+            assert_eq!(credit.gathers_until(), Some(Instant::now() + Duration::from_millis(gather_ms)));
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -52,6 +52,8 @@ struct Fed {
     unscanned: BTreeMap<ProjectId, VecDeque<Arc<dyn Follower>>>,
     /// The changed queues, each as apply last left it, or `None` if it must be read.
     changed: BTreeMap<(RoomUid, QueueName), Option<QueueView>>,
+    /// True if a room may have got another project since the reader last looked.
+    has_lost_room: bool,
 }
 
 /// Pools by their [`prefix`], so that a change costs nothing for the pools of other rooms.
@@ -72,7 +74,8 @@ pub struct Room {
 impl PoolFeed {
     /// Takes the effects of a batch of log entries, and the records that the batch has left.
     pub fn note(&self, effects: &[Effect], warm: &Warm) {
-        let Fed { pools, changed, .. } = &mut *self.fed.lock();
+        let Fed { pools, changed, has_lost_room, .. } = &mut *self.fed.lock();
+        *has_lost_room |= effects.iter().any(|effect| matches!(effect, Effect::RoomDeleted { .. }));
         if pools.is_empty() {
             return;
         }
@@ -207,7 +210,7 @@ impl Reader<'_> {
             let rooms = rooms.map_err(broken)?;
             after = rooms.get(SCAN_STEP - 1).map(|last| (last.uid.slot, last.name.clone()));
             for record in rooms.into_iter().filter(|record| selection.rooms.include(record.name.as_str())) {
-                if let Some(view) = read_queue(self.led, record.uid, &selection.queue) {
+                if let Some(view) = read_queue_of_active_room(self.led, record.uid, &selection.queue) {
                     pool.update(&self.room(record), view);
                 }
             }
@@ -222,6 +225,9 @@ impl Reader<'_> {
     fn pass_on_changes(&mut self) {
         let fed = &self.led.leading.pools.fed;
         let changed = std::mem::take(&mut fed.lock().changed);
+        if std::mem::take(&mut fed.lock().has_lost_room) {
+            self.known.clear();
+        }
         for ((uid, queue), applied) in changed {
             let room = self.find(uid);
             let pools: Vec<_> = match (fed.lock().pools.get(&queue), &room) {
@@ -266,9 +272,12 @@ impl Reader<'_> {
 
 /// Returns a queue that has items. An unreadable one is logged and skipped, so that it stops no other room.
 pub fn read_queue(led: &Led, room: RoomUid, queue: &QueueName) -> Option<QueueView> {
-    let (tables, shard) = (led.shard.tables(), led.shard.id());
-    let view = read::queue(&tables, shard, room, queue).map_err(broken).ok()??;
-    (has_items(&view) && read::revision(&tables, shard, room).map_err(broken).ok()?.is_some()).then_some(view)
+    let view = read_queue_of_active_room(led, room, queue)?;
+    read::revision(&led.shard.tables(), led.shard.id(), room).map_err(broken).ok()?.map(|_| view)
+}
+
+fn read_queue_of_active_room(led: &Led, room: RoomUid, queue: &QueueName) -> Option<QueueView> {
+    read::queue(&led.shard.tables(), led.shard.id(), room, queue).map_err(broken).ok()?.filter(has_items)
 }
 
 fn has_items(view: &QueueView) -> bool {
