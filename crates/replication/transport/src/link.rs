@@ -14,6 +14,7 @@
 //! refuses new ones. In contrast, a healthy node would accept the new connection, and an unreachable machine would not
 //! answer at all.
 
+mod calls;
 mod pending;
 
 use std::error::Error;
@@ -25,18 +26,17 @@ use bytes::Bytes;
 use conclave_proto::internal::v1::{MuxMessage, PeerClock, PeerFrame, peer_service_client::PeerServiceClient};
 use conclave_raft::{Lane, PeerAddress, PeerError};
 use conclave_types::{NodeUuid, Timestamp};
+use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
-use tokio::task::yield_now;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};
 
 use self::pending::Pending;
 use crate::clocks::PeerClocks;
-use crate::frames::{answer_from_frame, clock_message, hello_message, pack};
+use crate::frames::{answer_from_frame, hello_message};
 use crate::handshake::{HandshakeError, LocalIdentity, is_handshake_refusal};
 use crate::options::{MAX_MESSAGE_BYTES, PeerTransportOptions};
 
@@ -105,7 +105,7 @@ pub(crate) struct Link {
     target: PeerAddress,
     lane: Lane,
     context: Arc<LinkContext>,
-    queue: mpsc::Receiver<Outgoing>,
+    queue: calls::Queue,
     state: Arc<LinkState>,
     /// Time at which the last established connection was lost.
     lost_at: Option<Instant>,
@@ -114,7 +114,7 @@ pub(crate) struct Link {
 impl Link {
     pub fn new(target: PeerAddress, lane: Lane, context: Arc<LinkContext>) -> (LinkHandle, Link) {
         let (sender, queue) = mpsc::channel(context.options.queue_frames.clamp(64, 1_024));
-        let state = Arc::new(LinkState::default());
+        let (queue, state) = (Arc::new(Mutex::new(queue)), Arc::new(LinkState::default()));
         (
             LinkHandle { queue: sender, state: state.clone() },
             Link { target, lane, context, queue, state, lost_at: None },
@@ -130,7 +130,7 @@ impl Link {
     /// True if the task that maintains the stream to the peer can end. It can end once the transport has stopped. It
     /// can also end if no call is queued and no task is watching for the end of the peer's process.
     pub fn has_no_work_left(&self) -> bool {
-        self.context.cancelled.is_cancelled() || (self.queue.is_empty() && !self.has_peer_exit_watchers())
+        self.context.cancelled.is_cancelled() || (self.queue.lock().is_empty() && !self.has_peer_exit_watchers())
     }
 
     fn has_peer_exit_watchers(&self) -> bool {
@@ -174,7 +174,8 @@ impl Link {
     fn mark_down_and_fail_queued_calls(&mut self, reason: PeerError) {
         // Mark the stream as down first, so that new calls are rejected while the queue is drained.
         *self.state.down.lock() = Some(reason.clone());
-        while let Ok(outgoing) = self.queue.try_recv() {
+        let mut queue = self.queue.lock();
+        while let Ok(outgoing) = queue.try_recv() {
             // The caller may have stopped waiting.
             let _ = outgoing.answer.send(Err(reason.clone()));
         }
@@ -190,16 +191,12 @@ impl Link {
 
     async fn open(&self) -> Result<PeerConnection, PeerError> {
         let channel = self.dial().await?;
-        // The outbound queue holds only one gRPC message. While that message waits to be sent, new calls accumulate and
-        // are batched into the next message.
-        let (outbound, messages) = mpsc::channel(1);
-        let hello = self.context.identity.hello(self.target.node, self.lane);
-        let sent = outbound.send(hello_message(hello, self.context.clocks.own())).await;
-        debug_assert!(sent.is_ok(), "the receiver is alive in this scope");
+        let (outbound, calls) = oneshot::channel();
+        let hello = hello_message(self.context.identity.hello(self.target.node, self.lane), self.context.clocks.own());
         let mut inbound = PeerServiceClient::new(channel)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
-            .mux(ReceiverStream::new(messages))
+            .mux(calls::after_hello(hello, calls))
             .await
             .map_err(|status| self.lost(status))?
             .into_inner();
@@ -240,15 +237,29 @@ impl Link {
     /// Sends calls and receives responses until the connection is lost. Returns the cause.
     async fn exchange_calls(&mut self, mut line: PeerConnection) -> PeerError {
         let context = self.context.clone();
-        let pending = Pending::new(context.options.pending_calls);
+        let (pending, ended) = (Arc::new(Pending::new(context.options.pending_calls)), CancellationToken::new());
+        let ends_calls = ended.clone().drop_guard();
+        // If the stream has ended already, the messages are dropped, which cancels `ended`.
+        drop(line.outbound.send(calls::messages(
+            self.queue.clone(),
+            pending.clone(),
+            self.lane,
+            context.clone(),
+            ended.clone(),
+        )));
         let reason = tokio::select! {
-            reason = send_calls(&mut self.queue, &line.outbound, &pending, self.lane, &context) => reason,
+            biased;
             status = receive_answers(&mut line.inbound, line.peer, self.lane, &pending, &context.clocks) => self.lost(status),
             () = pending.probes_unanswered(context.options.clock_interval), if self.lane == Lane::Control => {
                 PeerError::Unreachable(format!("{} answers no probe", self.target.address))
             }
             () = line.admission.cancelled() => PeerError::Unreachable("the peer is no longer admitted".into()),
+            () = ended.cancelled() => PeerError::Unreachable("the stream has ended".into()),
         };
+        // Under the lock, so that no call becomes pending after the pending ones have failed.
+        let queue = self.queue.lock();
+        drop(ends_calls);
+        drop(queue);
         // Mark the stream as down before failing the unanswered calls. A caller that retries immediately then gets an
         // error, instead of queueing its call on the dead stream.
         *self.state.down.lock() = Some(reason.clone());
@@ -267,7 +278,8 @@ struct PeerConnection {
     peer: NodeUuid,
     /// Cancelled when the gate no longer admits the peer.
     admission: CancellationToken,
-    outbound: mpsc::Sender<MuxMessage>,
+    /// Takes the messages that follow the hello.
+    outbound: oneshot::Sender<BoxStream<'static, MuxMessage>>,
     inbound: Streaming<MuxMessage>,
 }
 
@@ -275,46 +287,6 @@ impl PeerConnection {
     fn record_clock(&self, clock: Option<PeerClock>, clocks: &PeerClocks) {
         if let Some(clock) = clock {
             clocks.record_peer_clock(self.peer, Timestamp(clock.wall_ms));
-        }
-    }
-}
-
-/// Sends the queued calls in batches. On the stream for votes and heartbeats (`Lane::Control`), also sends this node's
-/// wall clock time and a probe periodically.
-async fn send_calls(
-    queue: &mut mpsc::Receiver<Outgoing>,
-    outbound: &mpsc::Sender<MuxMessage>,
-    pending: &Pending,
-    lane: Lane,
-    context: &LinkContext,
-) -> PeerError {
-    let mut tick = interval(context.options.clock_interval);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut next_id = 1;
-    loop {
-        // Wait for space in the outbound channel before building the message. The message then includes all calls that
-        // were queued during the wait.
-        let Ok(room) = outbound.reserve().await else {
-            return PeerError::Unreachable("the stream has ended".into());
-        };
-        tokio::select! {
-            first = queue.recv() => {
-                let Some(first) = first else {
-                    return PeerError::Unreachable("the transport has stopped".into());
-                };
-                // Let the other ready groups add their calls, which then share one message and one system call.
-                yield_now().await;
-                room.send(pack(first, queue, context.options.message_bytes, |outgoing| {
-                    pending.admit(outgoing, &mut next_id)
-                }));
-            }
-            _ = tick.tick() => {
-                pending.remove_abandoned_calls();
-                if lane == Lane::Control {
-                    let frames = vec![pending.register_probe(&mut next_id)];
-                    room.send(MuxMessage { frames, ..clock_message(context.clocks.own()) });
-                }
-            }
         }
     }
 }

@@ -2,7 +2,9 @@
 
 mod dispatch;
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Poll, ready};
 
 use conclave_network::Caller;
 use conclave_proto::internal::v1::{
@@ -11,10 +13,9 @@ use conclave_proto::internal::v1::{
 };
 use conclave_raft::{Lane, PeerHandler};
 use conclave_types::{NodeUuid, Timestamp};
-use tokio::sync::mpsc;
-use tokio::task::yield_now;
+use futures::stream::{self, BoxStream, StreamExt};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, interval, timeout};
-use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
@@ -71,7 +72,7 @@ pub struct PeerMultiplexer {
 
 #[tonic::async_trait]
 impl PeerService for PeerMultiplexer {
-    type MuxStream = ReceiverStream<Result<MuxMessage, Status>>;
+    type MuxStream = BoxStream<'static, Result<MuxMessage, Status>>;
 
     async fn mux(&self, request: Request<Streaming<MuxMessage>>) -> Result<Response<Self::MuxStream>, Status> {
         if self.context.cancelled.is_cancelled() {
@@ -80,17 +81,18 @@ impl PeerService for PeerMultiplexer {
         let caller = request.extensions().get::<Caller>().cloned().unwrap_or(Caller::Anonymous);
         let mut inbound = request.into_inner();
         let (peer, lane, answer, admission, pending_check) = self.greet(&mut inbound, caller).await?;
-        // A capacity of 1 batches the frames: while one gRPC message waits to be sent, new frames accumulate for the
-        // next message.
-        let (outbound, messages) = mpsc::channel(1);
         let hello = hello_message(answer, self.context.clocks.own());
-        outbound.try_send(Ok(hello)).map_err(|_| Status::internal("a new stream has no room"))?;
-
         let (answers, waiting) = mpsc::channel(ANSWER_QUEUE);
-        let dispatcher = Dispatcher::new(self.handler.clone(), lane, answers, self.tasks.clone(), self.context.clone());
-        let stream = PeerStream { peer, lane, admission, context: self.context.clone(), outbound };
-        self.tasks.spawn(stream.serve(inbound, pending_check, dispatcher, waiting));
-        Ok(Response::new(ReceiverStream::new(messages)))
+        let dispatcher =
+            Dispatcher::new(self.handler.clone(), lane, answers.clone(), self.tasks.clone(), self.context.clone());
+        let stream = PeerStream { peer, lane, admission, context: self.context.clone(), answers };
+        let (end, ended) = oneshot::channel();
+        self.tasks.spawn(async move {
+            // The peer may have gone.
+            let _ = end.send(stream.serve(inbound, pending_check, dispatcher).await);
+        });
+        let messages = responses(waiting, ended, lane, self.context.clone());
+        Ok(Response::new(stream::iter([Ok(hello)]).chain(messages).boxed()))
     }
 }
 
@@ -128,30 +130,25 @@ struct PeerStream {
     /// Cancelled when the gate no longer admits the peer.
     admission: CancellationToken,
     context: Arc<LinkContext>,
-    outbound: mpsc::Sender<Result<MuxMessage, Status>>,
+    answers: mpsc::Sender<PeerFrame>,
 }
 
 impl PeerStream {
+    /// Returns the status that tells the peer why the stream has ended, if any.
     async fn serve(
         self,
         inbound: Streaming<MuxMessage>,
         pending_check: Option<PostponedCertificateCheck>,
         dispatcher: Dispatcher,
-        answers: mpsc::Receiver<PeerFrame>,
-    ) {
-        tokio::select! {
-            () = self.context.cancelled.cancelled() => {
-                // Try to tell the peer why the stream ends. If the outbound channel is full or closed, the status is
-                // dropped.
-                let _ = self.outbound.try_send(Err(Status::unavailable("the node is stopping")));
-            }
-            received = self.receive(inbound, pending_check, dispatcher) => if let Err(refusal) = received {
-                let _ = self.outbound.try_send(Err(refusal.into()));
-            },
-            () = self.answer(answers) => {}
-            () = self.admission.cancelled() => {}
-        }
+    ) -> Option<Status> {
+        let status = tokio::select! {
+            () = self.context.cancelled.cancelled() => Some(Status::unavailable("the node is stopping")),
+            received = self.receive(inbound, pending_check, dispatcher) => received.err().map(Status::from),
+            () = self.answers.closed() => None,
+            () = self.admission.cancelled() => None,
+        };
         tracing::debug!(peer = %self.peer, lane = ?self.lane, "peer stream has ended");
+        status
     }
 
     async fn receive(
@@ -173,23 +170,33 @@ impl PeerStream {
         }
         Ok(())
     }
+}
 
-    async fn answer(&self, mut answers: mpsc::Receiver<PeerFrame>) {
-        let mut tick = interval(self.context.options.clock_interval);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            let Ok(room) = self.outbound.reserve().await else { return };
-            tokio::select! {
-                first = answers.recv() => {
-                    let Some(first) = first else { return };
-                    // One sync completes the appends of many groups. Let their answers share a message.
-                    yield_now().await;
-                    room.send(Ok(pack(first, &mut answers, self.context.options.message_bytes, Some)));
-                }
-                _ = tick.tick(), if self.lane == Lane::Control => {
-                    room.send(Ok(clock_message(self.context.clocks.own())));
-                }
-            }
+/// Returns the answers in batches, until `ended` gives the final status. The connection's own task takes them from the
+/// queue when it can send, so the answers that arrive meanwhile share the next message.
+fn responses(
+    mut answers: mpsc::Receiver<PeerFrame>,
+    mut ended: oneshot::Receiver<Option<Status>>,
+    lane: Lane,
+    context: Arc<LinkContext>,
+) -> BoxStream<'static, Result<MuxMessage, Status>> {
+    let mut tick = interval(context.options.clock_interval);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let next = stream::poll_fn(move |cx| {
+        if ended.is_terminated() {
+            return Poll::Ready(None);
         }
-    }
+        if let Poll::Ready(status) = Pin::new(&mut ended).poll(cx) {
+            return Poll::Ready(status.ok().flatten().map(Err));
+        }
+        if lane == Lane::Control && tick.poll_tick(cx).is_ready() {
+            return Poll::Ready(Some(Ok(clock_message(context.clocks.own()))));
+        }
+        match ready!(answers.poll_recv(cx)) {
+            Some(first) => Poll::Ready(Some(Ok(pack(first, &mut answers, context.options.message_bytes, Some)))),
+            // The stream's task is ending, and `ended` has the waker.
+            None => Poll::Pending,
+        }
+    });
+    next.boxed()
 }
