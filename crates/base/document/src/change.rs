@@ -1,9 +1,11 @@
-//! Turns positional text edits and JSON patches into Yjs updates, for clients that have no CRDT library.
+//! Turns text edits, JSON patches and Markdown into Yjs updates, for clients that have no CRDT library.
 //!
 //! A [`Resident`](crate::Resident) document is changed in one transaction, which is then encoded as the update. Changes
 //! are minimal: if a replacement text differs in one word, only that word changes, so concurrent edits elsewhere in the
 //! text survive.
 
+mod budget;
+mod copied;
 mod patch;
 mod shape;
 mod text;
@@ -14,7 +16,10 @@ use yrs::TransactionMut;
 use crate::emptied::Roots;
 use crate::guard::Panicked;
 use crate::load::DocumentError;
+use crate::markdown::BlockEdits;
 
+pub(crate) use budget::{Budget, OVER_BUDGET};
+pub(crate) use copied::Copied;
 pub use patch::{MAX_PATCH_OPERATIONS, Patch};
 pub use text::TextEdit;
 
@@ -32,6 +37,7 @@ pub enum Change {
         edits: Vec<TextEdit>,
     },
     Patch(Patch),
+    Blocks(BlockEdits),
 }
 
 impl Change {
@@ -39,6 +45,7 @@ impl Change {
         match self {
             Self::Text { root, edits } => text::edit(txn, root, edits),
             Self::Patch(patch) => patch.apply(txn, roots),
+            Self::Blocks(edits) => edits.apply(txn),
         }
     }
 
@@ -47,6 +54,7 @@ impl Change {
         let (field, operations) = match self {
             Self::Text { edits, .. } => ("edits", edits.len()),
             Self::Patch(patch) => ("patch", patch.weight()),
+            Self::Blocks(edits) => ("edits", edits.weight()),
         };
         let most = MAX_SCANNED_BYTES / bytes.max(1);
         if operations > most {
@@ -68,6 +76,10 @@ pub enum ChangeError {
     /// The patch's `test` operation at this index found a different value.
     #[error("operations[{0}]: the test failed")]
     TestFailed(usize),
+    #[error("{field}: the document has no block {id}")]
+    BlockNotFound { field: String, id: String },
+    #[error("{field}: the Markdown is another")]
+    BlockChanged { field: String },
     #[error("the change of {bytes} bytes is over the limit of {limit} bytes", limit = MAX_UPDATE_BYTES)]
     TooLarge { bytes: usize },
     #[error(transparent)]
@@ -81,7 +93,7 @@ impl From<Panicked> for ChangeError {
 }
 
 impl ChangeError {
-    fn invalid(field: impl Into<String>, rule: impl Into<String>) -> ChangeError {
+    pub(crate) fn invalid(field: impl Into<String>, rule: impl Into<String>) -> ChangeError {
         ChangeError::Invalid { field: field.into(), rule: rule.into() }
     }
 }

@@ -57,8 +57,9 @@ pub fn compact(base: Option<&[u8]>, tail: &[Bytes], clocks: &Clocks) -> Result<B
     }
     let compacted = before.read(|txn| txn.encode_state_as_update_v1(&StateVector::default()))?;
     drop(before);
+    let compacted = pieces.options_of_subdocuments()?.put_back(compacted).map_err(CompactionError::Invalid)?;
     verify(&compacted, clocks, &deleted)?;
-    Ok(Bytes::from(compacted))
+    Ok(compacted)
 }
 
 /// Reloads the compacted document and checks its state vector and delete set.

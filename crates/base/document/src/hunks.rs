@@ -12,6 +12,9 @@ const MAX_STEPS: usize = 1 << 26;
 /// Maximum edit distance that Myers' algorithm searches. Its memory use grows with the square of this number.
 const MAX_EDITS: usize = 1_000;
 
+/// Lowest number that identifies an embed in the diff of a text. Characters are identified by their code points.
+pub const FIRST_EMBEDDED: u32 = 0x11_0000;
+
 /// A range of the old sequence and the range of the new sequence that replaces it. The sequences are equal between
 /// hunks.
 #[derive(Debug, Clone, PartialEq, Eq)]

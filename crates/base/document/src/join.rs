@@ -7,6 +7,7 @@ use yrs::diff_updates_v1;
 use crate::guard;
 use crate::load::DocumentError;
 use crate::state_vector::encode_state_vector;
+use crate::subdocuments;
 
 /// Returns the content of the merged update `base` that a client with the state vector `client` lacks, plus the whole
 /// delete set.
@@ -19,5 +20,8 @@ pub fn diff(base: &[u8], client: &Clocks) -> Result<Bytes, DocumentError> {
     }
     let vector = encode_state_vector(client);
     let diff = guard::catch(|| diff_updates_v1(base, &vector))?;
-    diff.map(Bytes::from).map_err(|error| DocumentError::Unreadable(error.to_string()))
+    let diff = diff.map_err(|error| DocumentError::Unreadable(error.to_string()))?;
+    let mut options = subdocuments::Options::default();
+    options.add(base)?;
+    Ok(options.put_back(diff)?)
 }

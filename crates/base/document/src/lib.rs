@@ -12,6 +12,7 @@
 //! Start with [`admission`], which defines a valid update. [`structure`] parses the update format.
 //! [`accept`](mod@accept) extracts the parts of an editor's update that the server can store.
 //! [`tree`] handles documents that are trees of XML elements with a schema.
+//! [`markdown`] reads and edits the documents of ProseMirror.
 
 pub mod accept;
 pub mod admission;
@@ -21,6 +22,7 @@ pub mod compare;
 pub mod deletions;
 pub mod gather;
 pub mod join;
+pub mod markdown;
 pub mod replica;
 pub mod resident;
 pub mod restore;
@@ -30,6 +32,7 @@ pub mod tree;
 pub mod view;
 
 mod emptied;
+mod formats;
 mod guard;
 mod hunks;
 mod load;
@@ -38,6 +41,7 @@ mod places;
 mod stack;
 mod steps;
 mod structure;
+mod subdocuments;
 mod units;
 
 pub use accept::{Accepted, LeftOut, accept};

@@ -25,6 +25,7 @@ use crate::places::Places;
 use crate::stack;
 use crate::steps;
 use crate::structure::Bounds;
+use crate::subdocuments;
 
 /// Number of updates that one yrs transaction applies: enough to amortize the cost of the commit, but few enough to
 /// keep yrs's lists of blocks short.
@@ -44,7 +45,7 @@ pub enum DocumentError {
     #[error("the document is nested deeper than {limit} levels; read it with a Yjs library")]
     TooDeep { limit: usize },
     #[error("the formats in the document's tree take more than {limit_bytes} bytes; read it with a Yjs library")]
-    TooManyFormats { limit_bytes: usize },
+    TooManyFormats { limit_bytes: usize, bytes: usize },
     #[error(transparent)]
     Panicked(#[from] Panicked),
 }
@@ -204,6 +205,14 @@ impl<'a> Pieces<'a> {
 
     pub fn has_subdocuments(&self) -> bool {
         self.surveys.iter().any(|survey| survey.subdocuments > 0)
+    }
+
+    pub fn options_of_subdocuments(&self) -> Result<subdocuments::Options, DocumentError> {
+        let mut options = subdocuments::Options::default();
+        for (piece, _) in self.bytes.iter().zip(&self.surveys).filter(|(_, survey)| survey.subdocuments > 0) {
+            options.add(piece)?;
+        }
+        Ok(options)
     }
 
     /// Loads the document into yrs, in one or more transactions. Calls `finish` inside the last transaction, just

@@ -22,6 +22,7 @@ use yrs::ReadTxn;
 use crate::change::{Change, ChangeError};
 use crate::emptied::Roots;
 use crate::load::{DocumentError, Index, Loaded, Pieces, transact};
+use crate::markdown::{self, Block, Schema};
 use crate::view;
 
 /// A loaded document. Call [`Self::catch_up`] before each use but the first.
@@ -128,6 +129,16 @@ impl Resident {
     pub fn json(&self, pointer: &str) -> Result<Option<Value>, DocumentError> {
         assert!(matches!(self.state, State::Current), "the document has a change that may not be stored");
         self.loaded.read(|txn| view::pointer::find(txn, &self.roots, pointer))?
+    }
+
+    /// Returns the blocks of the ProseMirror document in a root type.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the document has not caught up since its last change.
+    pub fn blocks(&self, root: &str, schema: &Schema) -> Result<Vec<Block>, ChangeError> {
+        assert!(matches!(self.state, State::Current), "the document has a change that may not be stored");
+        self.loaded.read(|txn| markdown::read(txn, root, schema))?
     }
 
     pub fn client(&self) -> Option<YjsClient> {

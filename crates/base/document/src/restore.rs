@@ -15,11 +15,10 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use bytes::Bytes;
 use conclave_types::YjsClient;
 use yrs::branch::{Branch, BranchPtr};
-use yrs::types::TypeRef;
-use yrs::types::text::{DeltaPrelim, YChange};
+use yrs::types::text::DeltaPrelim;
 use yrs::types::xml::XmlDeltaPrelim;
 use yrs::{
-    Any, Array, ArrayPrelim, ArrayRef, BranchID, Doc, In, Map, MapPrelim, MapRef, Options, Out, ReadTxn, Text, TextRef,
+    Any, Array, ArrayPrelim, ArrayRef, BranchID, Doc, In, Map, MapPrelim, MapRef, Options, Out, ReadTxn, TextRef,
     TransactionMut, Uuid, WriteTxn, XmlElementPrelim, XmlFragmentPrelim,
 };
 
@@ -52,7 +51,9 @@ pub struct State<'a> {
 /// Returns the update that restores the content of `past`, or `None` if the content is already equal. No other writer
 /// may use the Yjs client id `client`. The result may exceed the maximum update size (see [`crate::split()`]).
 pub fn restore(present: State<'_>, past: State<'_>, client: YjsClient) -> Result<Option<Bytes>, RestoreError> {
-    let (mut present, past) = (load(present, client)?, load(past, client)?);
+    let (present, past) = (Pieces::read(present.base, present.tail)?, Pieces::read(past.base, past.tail)?);
+    let options = past.options_of_subdocuments()?;
+    let (mut present, past) = (present.load_for_editing(client, |_| ())?, past.load_for_editing(client, |_| ())?);
     if past.has_subdocuments() {
         present.mark_as_having_subdocuments();
     }
@@ -69,15 +70,11 @@ pub fn restore(present: State<'_>, past: State<'_>, client: YjsClient) -> Result
                     Restorer { txn, past, identities }.branch(present, wanted);
                 }
             }
-            Bytes::from(txn.encode_update_v1())
+            txn.encode_update_v1()
         })
     })??;
     let after = present.read(|txn| txn.snapshot())?;
-    Ok((before != after).then_some(update))
-}
-
-fn load(state: State<'_>, client: YjsClient) -> Result<Loaded, DocumentError> {
-    Pieces::read(state.base, state.tail)?.load_for_editing(client, |_| ())
+    Ok((before != after).then(|| options.put_back(update)).transpose().map_err(DocumentError::from)?)
 }
 
 fn roots(loaded: &Loaded) -> Result<Vec<String>, Panicked> {
@@ -107,7 +104,7 @@ struct Restorer<'a, 'b, 'c> {
 impl Restorer<'_, '_, '_> {
     fn branch(&mut self, present: BranchPtr, wanted: BranchPtr) {
         self.entries(&MapRef::from(present), &MapRef::from(wanted));
-        if is_text(present, self.txn) || is_text(wanted, self.past) {
+        if view::is_text_type(present, self.txn) || view::is_text_type(wanted, self.past) {
             self.text(&TextRef::from(present), &TextRef::from(wanted));
         } else {
             self.elements(&ArrayRef::from(present), &ArrayRef::from(wanted));
@@ -191,20 +188,6 @@ impl Restorer<'_, '_, '_> {
                 }
             }
             at += group.len() as u32;
-        }
-    }
-}
-
-/// True if the shared type must be restored as a text. Besides the text types, this is true for any type that contains
-/// characters or formatting, because yrs cannot iterate over such a type as an array.
-fn is_text(branch: BranchPtr, txn: &impl ReadTxn) -> bool {
-    match branch.type_ref() {
-        TypeRef::Text | TypeRef::XmlText => true,
-        // Find out whether the type contains text by reading it as a text with `diff`. `diff` returns characters as
-        // `Out::Any`. For an array without text, `diff` returns only the nested types.
-        _ => {
-            let pieces = TextRef::from(branch).diff(txn, YChange::identity);
-            pieces.iter().any(|piece| matches!(piece.insert, Out::Any(_)))
         }
     }
 }

@@ -21,6 +21,11 @@ pub fn with_large_stack<T>(work: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(STACK_BYTES, STACK_BYTES + AROUND_BYTES, work)
 }
 
+/// Runs one level of a recursion that takes more than `LEVEL_BYTES` for each, and adds stack when little is left.
+pub fn with_room_for_level<T>(work: impl FnOnce() -> T) -> T {
+    stacker::maybe_grow(AROUND_BYTES, STACK_BYTES, work)
+}
+
 /// Runs `work` with enough stack for a document nested `levels` deep.
 pub fn with_stack_for_depth<T>(levels: usize, work: impl FnOnce() -> T) -> T {
     if levels <= LEVELS_ON_THREAD_STACK { work() } else { with_large_stack(work) }

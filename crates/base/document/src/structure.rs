@@ -178,12 +178,18 @@ pub fn parse_block_at_offset(
     }
 }
 
+/// Returns a cursor at the content of a block that is not garbage-collected.
+pub fn content_of<'a>(update: &'a [u8], block: &Block) -> Result<Cursor<'a>, UpdateError> {
+    let mut cursor = Cursor::at(update, block.bytes.0);
+    let info = cursor.byte()?;
+    place(&mut cursor, info)?;
+    Ok(cursor)
+}
+
 /// Re-encodes a Yjs block with `left` and `right` as its new origins.
 pub fn moved(update: &[u8], block: &Block, left: Id, right: Option<Id>) -> Result<Vec<u8>, UpdateError> {
     let (begin, end) = block.bytes;
-    let mut cursor = Cursor::at(update, begin);
-    let info = cursor.byte()?;
-    place(&mut cursor, info)?;
+    let (info, cursor) = (update[begin], content_of(update, block)?);
     let mut bytes = vec![info & CONTENT_BITS | HAS_LEFT | if right.is_some() { HAS_RIGHT } else { 0 }];
     for id in [left].into_iter().chain(right) {
         write_varint(&mut bytes, id.client.0);
@@ -196,9 +202,7 @@ pub fn moved(update: &[u8], block: &Block, left: Id, right: Option<Id>) -> Resul
 /// Re-encodes a Yjs block as deleted content. The block keeps its position in the document and its clocks.
 pub fn collected(update: &[u8], block: &Block) -> Result<Vec<u8>, UpdateError> {
     let begin = block.bytes.0;
-    let mut cursor = Cursor::at(update, begin);
-    let info = cursor.byte()?;
-    place(&mut cursor, info)?;
+    let (info, cursor) = (update[begin], content_of(update, block)?);
     let mut bytes = vec![info & !CONTENT_BITS | content::DELETED];
     bytes.extend(&update[begin + 1..cursor.position()]);
     write_varint(&mut bytes, block.len);

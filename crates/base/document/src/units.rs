@@ -49,6 +49,11 @@ fn find_pairs(text: &str, start: u32, pairs: &mut Vec<u32>) -> u32 {
     })
 }
 
+/// Returns the length of a text in UTF-16 code units.
+pub fn utf16_len(text: &str) -> u32 {
+    text.chars().map(|character| character.len_utf16() as u32).sum()
+}
+
 /// True if the bytes may contain a character that needs a surrogate pair, which is a four-byte UTF-8 sequence. Binary
 /// data can cause false positives.
 pub fn may_contain_surrogate_pairs(bytes: &[u8]) -> bool {

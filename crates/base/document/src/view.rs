@@ -9,13 +9,14 @@
 pub mod number;
 pub(crate) mod pointer;
 pub(crate) mod rich;
-mod runs;
+pub(crate) mod runs;
 mod xml;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use serde_json::{Map, Value};
 use yrs::branch::BranchPtr;
+use yrs::types::TypeRef;
 use yrs::types::text::{Diff, YChange};
 use yrs::{Any, Array, ArrayRef, GetString, Map as _, MapRef, Out, ReadTxn, Text, TextRef};
 
@@ -113,6 +114,12 @@ fn is_only_xml(pieces: &[Diff<YChange>], branch: BranchPtr) -> bool {
 /// True if a chunk returned by yrs's `diff` is a string or an embed.
 pub fn is_text(piece: &Out) -> bool {
     matches!(piece, Out::Any(_))
+}
+
+/// True for a text, and for any other type with characters or embeds, over which yrs cannot iterate as an array.
+pub fn is_text_type(branch: BranchPtr, txn: &impl ReadTxn) -> bool {
+    matches!(branch.type_ref(), TypeRef::Text | TypeRef::XmlText)
+        || TextRef::from(branch).diff(txn, YChange::identity).iter().any(|piece| is_text(&piece.insert))
 }
 
 pub fn is_xml(piece: &Out) -> bool {

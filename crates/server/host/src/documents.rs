@@ -10,6 +10,7 @@ mod admission;
 mod admitted;
 pub mod autosave;
 pub mod awareness;
+mod blocks;
 mod change;
 pub mod compactor;
 mod describe;
@@ -34,7 +35,8 @@ use crate::faults::Fault;
 use crate::shard::{Shard, broken};
 
 pub use admission::{InFlightUpdate, Outlook, PushRequest};
-pub use change::{ChangeRequest, Prepared, prepare};
+pub use blocks::read_blocks;
+pub use change::{ChangeRequest, EMPTY_UPDATE, Prepared, Turn, prepare};
 pub use describe::{describe, list};
 pub use join::{ContentKnownToClient, DocumentReader, MissingUpdates, UpdateMissingFromReader, join};
 pub use lookup::open;

@@ -71,7 +71,7 @@ fn added_bytes(write: &Write) -> usize {
     match write {
         Write::AddToEntry(add) => below(&add.name, "state/").len(),
         Write::PutEntry(_) | Write::PostMessage(_) | Write::PutFile(_) => write.encoded_len(),
-        Write::AppendToStream(_) | Write::UpdateJob(_) => write.encoded_len(),
+        Write::AppendToStream(_) | Write::UpdateJob(_) | Write::EditBlocks(_) => write.encoded_len(),
         Write::SendItems(send) => send.items.iter().map(|item| item.encoded_len().max(1)).sum(),
         Write::PushUpdate(push) if methods::inserts(&push.update) => push.update.len(),
         _ => 0,

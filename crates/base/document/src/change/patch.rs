@@ -3,7 +3,6 @@
 //! The first segment of each JSON Pointer path names a Yjs root type. A root type that was never written counts as
 //! existing and empty. A patch can add, replace and remove a root type's content, but not the whole document.
 
-mod budget;
 mod exact;
 mod place;
 
@@ -12,15 +11,14 @@ use std::collections::HashMap;
 use conclave_types::limits::{MAX_UPDATE_BYTES, MAX_UPDATE_NESTING};
 use serde::Deserialize;
 use serde_json::Value;
-use yrs::{Array, ArrayRef, In, Map, MapRef, Out, Text, TransactionMut, WriteTxn};
+use yrs::{Array, ArrayRef, Map, MapRef, Out, Text, TransactionMut, WriteTxn};
 
-use super::ChangeError;
-use super::shape::{Shape, copied, kept, same, shape_of_root};
+use super::shape::{Shape, kept, same, shape_of_root};
 use super::text::rewrite;
+use super::{Budget, ChangeError, Copied, OVER_BUDGET};
 use crate::emptied::Roots;
 use crate::places::MAX_NESTED_TYPES;
 use crate::view;
-use budget::Budget;
 use exact::{Inexact, find_number_that_f64_cannot_store};
 use place::{Place, emptied};
 
@@ -101,8 +99,6 @@ struct Patcher<'a, 'b> {
 
 type Done<T = ()> = Result<T, ChangeError>;
 
-const OVER_BUDGET: ChangeError = ChangeError::TooLarge { bytes: MAX_UPDATE_BYTES + 1 };
-
 impl Patcher<'_, '_> {
     fn step(&mut self, step: &Step) -> Done {
         match step {
@@ -135,7 +131,7 @@ impl Patcher<'_, '_> {
     }
 
     /// Adds `value` at `path`. If `copy` is given, inserts that Yjs value instead; `value` is then its JSON form.
-    fn add(&mut self, path: &str, value: &Value, copy: Option<In>) -> Done {
+    fn add(&mut self, path: &str, value: &Value, copy: Option<Copied>) -> Done {
         self.spend(path, value)?;
         match self.place("path", path)? {
             Place::Root(root) => self.set_root(&root, value),
@@ -152,7 +148,7 @@ impl Patcher<'_, '_> {
                 if at > length {
                     return Err(self.invalid("path", &format!("is index {at}, beyond the array's {length} elements")));
                 }
-                array.insert(self.txn, at, copy.unwrap_or_else(|| kept(value)));
+                array.insert(self.txn, at, copy.unwrap_or_else(|| Copied::Plain(kept(value))));
                 Ok(())
             }
         }
@@ -194,7 +190,7 @@ impl Patcher<'_, '_> {
 
     /// Returns the value at `from` in two forms: as JSON, and as a deep copy that keeps its Yjs types. For a root type,
     /// only the JSON is returned.
-    fn copy(&mut self, from: &str) -> Done<(Value, Option<In>)> {
+    fn copy(&mut self, from: &str) -> Done<(Value, Option<Copied>)> {
         let place = self.place("from", from)?;
         let value = self.value("from", &place)?;
         let copy = match place {
@@ -202,7 +198,7 @@ impl Patcher<'_, '_> {
             _ => {
                 let found = self.find("from", &place)?;
                 self.budget.deduct_size_of_formats_and_embeds(&found, self.txn).ok_or(OVER_BUDGET)?;
-                Some(copied(&found, self.txn))
+                Some(Copied::of(&found, self.txn))
             }
         };
         Ok((value, copy))

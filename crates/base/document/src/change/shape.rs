@@ -2,9 +2,8 @@
 
 use serde_json::Value;
 use yrs::branch::BranchPtr;
-use yrs::types::AsPrelim;
 use yrs::types::text::YChange;
-use yrs::{Any, Array, ArrayPrelim, ArrayRef, BranchID, In, Map, MapPrelim, MapRef, Out, ReadTxn, Text, TextRef};
+use yrs::{Any, Array, ArrayPrelim, ArrayRef, BranchID, In, MapPrelim, MapRef, Out, ReadTxn, Text, TextRef};
 
 use crate::view;
 use crate::view::number;
@@ -67,24 +66,6 @@ pub fn kept(value: &Value) -> In {
         Value::Bool(bool) => In::Any(Any::Bool(*bool)),
         Value::Number(number) => In::Any(number::from_json(number)),
         Value::String(text) => In::Any(Any::from(text.as_str())),
-    }
-}
-
-/// Returns a deep copy of a value, including the parts that JSON cannot express: binary data, formatting and XML.
-pub fn copied(out: &Out, txn: &impl ReadTxn) -> In {
-    match out {
-        Out::YMap(map) => In::Map(map.iter(txn).map(|(key, value)| (key, copied(&value, txn))).collect::<MapPrelim>()),
-        // Copy an array element by element only if it contains no text. An array that contains text falls through to
-        // the last match arm, which copies it as a string.
-        Out::YArray(array) if view::is_json_array(array, txn) => {
-            In::Array(array.iter(txn).map(|element| copied(&element, txn)).collect::<ArrayPrelim>())
-        }
-        Out::Any(_) | Out::YText(_) | Out::YXmlElement(_) | Out::YXmlFragment(_) | Out::YXmlText(_) => {
-            out.as_prelim(txn)
-        }
-        // A subdocument cannot be inserted a second time, because it can have only one parent. Copy its JSON form
-        // instead.
-        Out::YArray(_) | Out::YDoc(_) | Out::UndefinedRef(_) => kept(&view::value(out.clone(), txn)),
     }
 }
 

@@ -5,7 +5,7 @@ use yrs::{Any, Out, ReadTxn, Text, TextRef, TransactionMut, WriteTxn};
 
 use super::ChangeError;
 use super::shape::{Shape, shape_of_root};
-use crate::units::Units;
+use crate::units::{Units, utf16_len};
 
 /// Deletes `delete` units at a position, then inserts `insert` there. Units are UTF-16 code units, as in Yjs and
 /// JavaScript. An embed counts as one unit.
@@ -98,13 +98,13 @@ impl Content {
     /// Converts a byte offset to a UTF-16 position. If there are embeds at that offset, returns the position before
     /// them.
     fn utf16_position_before_embeds(&self, bytes: usize) -> u32 {
-        units(&self.characters[..bytes]) + self.embedded.partition_point(|at| *at < bytes) as u32
+        utf16_len(&self.characters[..bytes]) + self.embedded.partition_point(|at| *at < bytes) as u32
     }
 
     /// Converts a byte offset to a UTF-16 position. If there are embeds at that offset, returns the position after
     /// them.
     fn utf16_position_after_embeds(&self, bytes: usize) -> u32 {
-        units(&self.characters[..bytes]) + self.embedded.partition_point(|at| *at <= bytes) as u32
+        utf16_len(&self.characters[..bytes]) + self.embedded.partition_point(|at| *at <= bytes) as u32
     }
 }
 
@@ -120,8 +120,4 @@ fn replace(text: &TextRef, txn: &mut TransactionMut<'_>, at: u32, delete: u32, i
 /// Returns the length in bytes of the common prefix.
 fn same(one: impl Iterator<Item = char>, other: impl Iterator<Item = char>) -> usize {
     one.zip(other).take_while(|(one, other)| one == other).map(|(one, _)| one.len_utf8()).sum()
-}
-
-fn units(text: &str) -> u32 {
-    text.chars().map(|character| character.len_utf16() as u32).sum()
 }

@@ -7,11 +7,8 @@ use yrs::types::{Attrs, Delta};
 use yrs::{Any, In, Out, ReadTxn, Text, TextRef};
 
 use super::{Names, Restorer, branch, emptied};
-use crate::hunks::text_hunks;
-
-/// Lowest number that identifies an embed in a diff. Characters are identified by their code points, which are all
-/// lower.
-const FIRST_EMBEDDED: u32 = 0x11_0000;
+use crate::formats::set_formats;
+use crate::hunks::{FIRST_EMBEDDED, text_hunks};
 
 /// A text as a sequence of elements, each one character or one embed.
 struct Elements {
@@ -67,10 +64,6 @@ impl Elements {
     }
 }
 
-/// Maximum number of passes to restore a text's formatting. One pass is not always enough, because yrs may also remove
-/// formatting that extends beyond the changed range.
-const FORMAT_PASSES: usize = 4;
-
 impl Restorer<'_, '_, '_> {
     pub(super) fn text(&mut self, present: &TextRef, wanted: &TextRef) {
         let (old, new) = self.both(present, wanted);
@@ -94,14 +87,12 @@ impl Restorer<'_, '_, '_> {
             present.apply_delta(self.txn, delta);
         }
         self.fill_embedded_types(present, &new);
-        for _ in 0..FORMAT_PASSES {
-            let (old, new) = self.both(present, wanted);
-            let changes = reformats(&old, &new);
-            if changes.is_empty() {
-                break;
-            }
-            changes.into_iter().for_each(|(at, length, formats)| present.format(self.txn, at, length, formats));
-        }
+        let none = Attrs::new();
+        let starts = [0].into_iter().chain(new.ends.iter().copied());
+        let runs = new.pieces.iter().zip(starts.zip(&new.ends));
+        let runs =
+            runs.map(|(piece, (start, end))| (new.units(start..*end), piece.attributes.as_deref().unwrap_or(&none)));
+        set_formats(present, self.txn, &runs.collect::<Vec<_>>());
     }
 
     fn both(&self, present: &TextRef, wanted: &TextRef) -> (Elements, Elements) {
@@ -118,30 +109,4 @@ impl Restorer<'_, '_, '_> {
         let types = |pieces| <[Diff<YChange>]>::iter(pieces).filter(|piece| branch(&piece.insert).is_some());
         types(&found).zip(types(&wanted.pieces)).for_each(|(found, wanted)| self.fill(&found.insert, &wanted.insert));
     }
-}
-
-/// Compares the formatting of two texts with equal content. Returns position, length and attribute changes for each
-/// difference.
-fn reformats(old: &Elements, new: &Elements) -> Vec<(u32, u32, Attrs)> {
-    let (mut changes, mut at, mut units) = (Vec::new(), 0, 0);
-    while at < old.names.len().min(new.names.len()) {
-        let ((found, found_end), (wanted, wanted_end)) = (old.piece(at), new.piece(at));
-        let end = found_end.min(wanted_end);
-        let length = old.units(at..end);
-        let formats = reformat(found.attributes.as_deref(), wanted.attributes.as_deref());
-        if !formats.is_empty() {
-            changes.push((units, length, formats));
-        }
-        (at, units) = (end, units + length);
-    }
-    changes
-}
-
-/// Returns the formatting changes that turn the text attributes `found` into the attributes `wanted`.
-fn reformat(found: Option<&Attrs>, wanted: Option<&Attrs>) -> Attrs {
-    let none = Attrs::new();
-    let (found, wanted) = (found.unwrap_or(&none), wanted.unwrap_or(&none));
-    let gone = found.keys().filter(|key| !wanted.contains_key(*key)).map(|key| (key.clone(), Any::Null));
-    let other = wanted.iter().filter(|(key, value)| found.get(*key) != Some(value));
-    gone.chain(other.map(|(key, value)| (key.clone(), value.clone()))).collect()
 }

@@ -9,7 +9,7 @@ use yrs::{Any, Map as _, MapRef, Out, ReadTxn, StateVector, Text, TextRef, Trans
 
 use super::{DELTA, ID, MAX_DEPTH, SCHEMA_KEY, SCHEMA_ROOT, Schema, TEXT};
 use crate::load::{DocumentError, Loaded, Pieces, transact};
-use crate::view;
+use crate::{subdocuments, view};
 
 /// Name of the list of children where the schema gives none.
 const CHILDREN: &str = "children";
@@ -18,18 +18,21 @@ const CHILDREN: &str = "children";
 pub struct Snapshot {
     loaded: Loaded,
     levels: usize,
+    options: subdocuments::Options,
 }
 
 impl Snapshot {
     /// Loads all updates of a document, in the order in which they were stored.
     pub fn load(updates: &[Bytes]) -> Result<Snapshot, DocumentError> {
         let pieces = Pieces::read(None, updates)?;
-        Ok(Snapshot { loaded: pieces.load(|txn| txn.gc(None))?, levels: pieces.levels })
+        let options = pieces.options_of_subdocuments()?;
+        Ok(Snapshot { loaded: pieces.load(|txn| txn.gc(None))?, levels: pieces.levels, options })
     }
 
     /// Returns the whole document as one update.
     pub fn state(&self) -> Result<Bytes, DocumentError> {
-        Ok(self.loaded.read(|txn| txn.encode_state_as_update_v1(&StateVector::default()))?.into())
+        let state = self.loaded.read(|txn| txn.encode_state_as_update_v1(&StateVector::default()))?;
+        Ok(self.options.put_back(state)?)
     }
 
     pub fn clocks(&self) -> Result<Clocks, DocumentError> {

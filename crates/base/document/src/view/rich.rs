@@ -110,7 +110,7 @@ impl<'a, T: ReadTxn> Renderer<'a, T> {
     fn run(&mut self, Run { content, formats }: Run) -> Rendered {
         self.format_bytes += formats.iter().map(|(name, format)| name.len() + memory(format)).sum::<usize>();
         if self.format_bytes > MAX_FORMAT_BYTES {
-            return Err(DocumentError::TooManyFormats { limit_bytes: MAX_FORMAT_BYTES });
+            return Err(DocumentError::TooManyFormats { limit_bytes: MAX_FORMAT_BYTES, bytes: self.format_bytes });
         }
         let insert = match content {
             Content::Characters(characters) => characters.into(),

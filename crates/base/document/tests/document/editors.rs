@@ -9,8 +9,9 @@ use conclave_types::YjsClient;
 use conclave_types::limits::UPDATE_PART_BYTES;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use yrs::{Map, Text, Transact, WriteTxn, Xml, XmlElementPrelim, XmlFragment, XmlTextPrelim};
 
-use crate::author::change;
+use crate::author::{Author, GcMode, change};
 use crate::compare::follow;
 
 const EDITORS: [&str; 5] = ["tiptap", "slate", "lexical", "quill", "yjs"];
@@ -157,6 +158,26 @@ fn patch_of_the_tree_view_is_refused() {
     let patch = Patch::parse(r#"[{"op": "add", "path": "/$tree/quill", "value": {}}]"#).unwrap();
     let error = change(None, &recorded("quill")[0].updates, PROGRAM, &Change::Patch(patch)).unwrap_err().to_string();
     assert!(error.starts_with("operations[0].path: names the tree view"), "{error}");
+}
+
+#[test]
+fn copied_and_moved_xml_keeps_the_types_of_its_attributes() {
+    let author = Author::new(1, GcMode::Collects);
+    {
+        let mut txn = author.doc.transact_mut();
+        let task = txn.get_or_insert_map("board").insert(&mut txn, "task", XmlElementPrelim::empty("task"));
+        task.insert_attribute(&mut txn, "done", true);
+        let text = task.push_back(&mut txn, XmlTextPrelim::new("pay"));
+        text.insert_attribute(&mut txn, "level", 2);
+        text.format(&mut txn, 0, 1, [("bold".into(), true.into())].into());
+        text.insert_embed(&mut txn, 1, XmlTextPrelim::new("now")).insert_attribute(&mut txn, "depth", 0.5);
+    }
+    let mut updates = vec![author.encode()];
+    let task = read(&updates, "/$tree/board/task").unwrap();
+    let patch = r#"[{"op": "copy", "from": "/board/task", "path": "/board/copy"},
+                    {"op": "move", "from": "/board/task", "path": "/other/task"}]"#;
+    updates.extend(change(None, &updates, PROGRAM, &Change::Patch(Patch::parse(patch).unwrap())).unwrap());
+    assert_eq!(read(&updates, "/$tree"), Some(json!({"board": {"copy": task}, "other": {"task": task}})));
 }
 
 /// The trees have attributes that are no strings, and references to subdocuments.

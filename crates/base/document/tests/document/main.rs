@@ -8,6 +8,7 @@ mod clients;
 mod compare;
 mod convergence;
 mod editors;
+mod markdown;
 mod mutation;
 mod nesting;
 mod numbers;

@@ -1,7 +1,8 @@
-//! Tests that a document with subdocuments does not leak, although yrs subdocuments reference their parent.
+//! Tests that a document with subdocuments keeps their options, and does not leak, although they reference it.
 
 use bytes::Bytes;
-use conclave_document::{Replica, admit, compact, to_json};
+use conclave_document::tree::Snapshot;
+use conclave_document::{Replica, State, admit, compact, diff, restore, to_json};
 use conclave_types::{Clocks, YjsClient};
 use yrs::{Array, Doc, ReadTxn, StateVector, Text, Transact, WriteTxn};
 
@@ -55,4 +56,20 @@ fn inserting_and_deleting_subdocuments_does_not_crash() {
     }
     let base = compact(None, &tail, &replica.clocks()).expect("compacts");
     assert_eq!(to_json(Some(&base), &[]).expect("shows")["docs"].as_array().map(Vec::len), Some(20));
+}
+
+/// Client 1 inserts the subdocument `a` with `meta: "kept"` into the array `docs`, as Yjs encodes it.
+const WITH_META: &[u8] = b"\x01\x01\x01\x00\x09\x01\x04docs\x01a\x76\x01\x04meta\x77\x04kept\x00";
+
+#[test]
+fn meta_of_a_subdocument_survives_compaction_a_diff_a_snapshot_and_a_restore() {
+    let has_meta = |update: &[u8]| update.windows(13).any(|bytes| bytes == b"\x76\x01\x04meta\x77\x04kept");
+    let tail = [Bytes::from_static(WITH_META), Bytes::from_static(b"\x00\x01\x01\x01\x00\x01")];
+    let base = compact(None, &tail[..1], &Clocks::from([(YjsClient(1), 1)])).unwrap();
+    assert_eq!(base, WITH_META);
+    assert!(has_meta(&diff(&base, &Clocks::from([(YjsClient(2), 1)])).unwrap()));
+    assert!(has_meta(&Snapshot::load(&tail[..1]).unwrap().state().unwrap()));
+    let (present, past) = (State { base: None, tail: &tail }, State { base: Some(&base), tail: &[] });
+    let restored = restore(present, past, YjsClient(2)).unwrap().unwrap();
+    assert!(has_meta(&restored) && admit(&restored).is_ok());
 }

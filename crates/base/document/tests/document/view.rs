@@ -68,7 +68,7 @@ fn tree_view_that_repeats_a_large_format_too_often_is_refused() {
         }
     });
     let document = Resident::load(None, &[update], None).unwrap();
-    assert_eq!(document.json("/$tree/text"), Err(DocumentError::TooManyFormats { limit_bytes: 256 << 20 }));
+    assert!(matches!(document.json("/$tree/text"), Err(DocumentError::TooManyFormats { .. })));
     assert_eq!(document.json("/text"), Ok(Some(json!("ab"))));
 }
 

@@ -126,6 +126,12 @@ fn oversized_call_batch(frames: usize) -> Fault {
     Fault::too_large("call_batch.frames", MAX_CALL_BATCH_FRAMES, frames)
 }
 
+/// True for a commit that reads a document before it is proposed, and so must wait for the session's earlier writes.
+fn edits_blocks(body: &Asked) -> bool {
+    let is_edit = |write: &v1::CommitWrite| matches!(write.kind, Some(v1::commit_write::Kind::EditBlocks(_)));
+    matches!(body, Asked::Commit(commit) if commit.writes.iter().any(is_edit))
+}
+
 async fn reached(time: Option<Instant>) {
     if let Some(time) = time {
         sleep_until(time).await;
@@ -261,7 +267,12 @@ impl Session {
             ReceivedBody::OversizedCallBatch(frames) => Err(oversized_call_batch(frames)),
             ReceivedBody::Asked(body) => match *body {
                 Asked::Subscribe(request) => return self.subscribe(sequence, frame.subscription, request).await,
-                body => self.admit(sequence, body).await.map(|work| self.count_memory(sequence, work, bytes)),
+                body => {
+                    if edits_blocks(&body) {
+                        Box::pin(self.answer_earlier_frames()).await?;
+                    }
+                    self.admit(sequence, body).await.map(|work| self.count_memory(sequence, work, bytes))
+                }
             },
         };
         match admitted {
@@ -393,6 +404,15 @@ impl Session {
             }
             Err(unproposed) => Err(self.ctx.shard.unproposed(unproposed).into()),
         }
+    }
+
+    async fn answer_earlier_frames(&mut self) -> Result<(), End> {
+        self.queue_batched_commands().await?;
+        while !self.pending_replies.is_empty() {
+            let answers = self.termination.unless_terminated(self.pending_replies.next()).await?;
+            self.answer(answers.map_err(|unproposed| self.ctx.shard.unproposed(unproposed))?).await?;
+        }
+        Ok(())
     }
 
     async fn answer(&mut self, answers: replies::Answers) -> Result<(), End> {

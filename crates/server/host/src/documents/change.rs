@@ -13,14 +13,17 @@
 
 use std::sync::Arc;
 
-use conclave_document::{Change, ChangeError};
-use conclave_proto::v1::Consistency;
+use bytes::Bytes;
+use conclave_auth::Claims;
+use conclave_document::{Change, ChangeError, Resident};
+use conclave_proto::v1::{Consistency, ErrorReason};
 use conclave_room::Outcome;
 use conclave_types::limits::MAX_UPDATE_BYTES;
-use conclave_types::{DocumentNumber, DocumentPath, ParticipantName, RoomUid, YjsClient};
+use conclave_types::{DocumentNumber, DocumentPath, Revision, RoomUid, YjsClient};
 use tokio::sync::OwnedMutexGuard;
 
 use super::admission::{InFlightUpdate, PushRequest};
+use super::is_retried_push;
 use super::join::unreadable;
 use super::lookup::{find, open};
 use super::paths::{LeaderYjsClientId, Writer};
@@ -29,39 +32,93 @@ use crate::faults::Fault;
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
 
+/// A Yjs update without insertions and deletions.
+pub const EMPTY_UPDATE: Bytes = Bytes::from_static(&[0, 0]);
+
 /// An edit that a client asks the leader to make, and the document to edit.
 pub struct ChangeRequest {
     pub room: RoomUid,
     pub path: DocumentPath,
     pub create: bool,
-    pub author: ParticipantName,
+    pub request_id: String,
     pub change: Change,
 }
 
-/// An edit that the leader has made to a document on a caller's behalf, and is now proposing. No other such edit of the
-/// document can start until this value is dropped. If the value is dropped before the edit's outcome is known, the
+/// The leader's exclusive right to edit one document. If it is dropped after an edit whose outcome is not known, the
 /// leader uses a new Yjs client id for its next edit.
+pub struct Turn {
+    room: RoomUid,
+    path: DocumentPath,
+    writer: OwnedMutexGuard<Writer>,
+    /// Set while the loaded document has an edit that may not be stored, so that readers wait for the outcome.
+    lease: Option<Lease>,
+}
+
+/// The result of an edit, which is not yet proposed.
+pub struct Made {
+    /// `None` if the edit changes nothing.
+    pub update: Option<Bytes>,
+    /// The document's revision before the edit; `None` if the document does not exist yet.
+    pub revision: Option<Revision>,
+}
+
+impl Turn {
+    /// Waits for the earlier edits of the document, and for all writes that were acknowledged before.
+    pub async fn wait(shard: &Shard, leading: &LeaderState, room: RoomUid, path: DocumentPath) -> Result<Turn, Fault> {
+        let writer = leading.documents.writer(room, &path).lock_owned().await;
+        shard.wait_for_read_consistency(Consistency::Linearizable.into()).await?;
+        Ok(Turn { room, path, writer, lease: None })
+    }
+
+    /// Generates the Yjs update that makes a change. With `create`, a missing document counts as empty.
+    pub async fn make(
+        &mut self,
+        shard: &Arc<Shard>,
+        leading: &LeaderState,
+        create: bool,
+        change: Change,
+    ) -> Result<Made, Fault> {
+        let Some(found) = find(shard, self.room, &self.path)? else {
+            let client = create.then(random_client).ok_or_else(|| Fault::document_not_found(self.path.as_str()))??;
+            let changing = move || Resident::load(None, &[], Some(client))?.change(&change, 0);
+            return Ok(Made { update: shard.workers().load(0, changing).await?.map_err(refusal)?, revision: None });
+        };
+        let client = client(&mut self.writer, found.number)?;
+        let lease = shard.workers().residents().lease(leading.term, self.room, found.number).await;
+        let changing = lease.run(shard, Some(client), move |resident, header| {
+            resident.change(&change, header.bytes() as usize).map_err(refusal)
+        });
+        let (lease, header, update) = changing.await?;
+        self.lease = update.is_some().then_some(lease);
+        Ok(Made { update, revision: Some(header.document.revision) })
+    }
+
+    /// Ends the turn after the edit's outcome has become known.
+    pub fn settle(mut self) {
+        self.lease = None;
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        if self.lease.is_some() {
+            *self.writer = None;
+        }
+    }
+}
+
+/// An edit that the leader has made to a document on a caller's behalf, and is now proposing.
 pub struct PendingChange {
     pub operation: conclave_room::Operation,
-    pushing: Option<InFlightUpdate>,
-    writer: OwnedMutexGuard<Writer>,
-    /// The loaded document has the edit already, so readers wait for the outcome.
-    _lease: Lease,
+    pushing: InFlightUpdate,
+    turn: Turn,
 }
 
 impl PendingChange {
     /// Records the outcome of the proposed edit, and lets the next edit of the document start.
-    pub fn settled(mut self, outcome: &Outcome) {
-        let Some(pushing) = self.pushing.take() else { return };
-        pushing.settled(outcome);
-    }
-}
-
-impl Drop for PendingChange {
-    fn drop(&mut self) {
-        if self.pushing.is_some() {
-            *self.writer = None;
-        }
+    pub fn settled(self, outcome: &Outcome) {
+        self.pushing.settled(outcome);
+        self.turn.settle();
     }
 }
 
@@ -73,32 +130,48 @@ pub enum Prepared {
 }
 
 /// Reads the document's current content, and generates the Yjs update that makes the requested change.
-pub async fn prepare(shard: &Arc<Shard>, leading: &LeaderState, changing: ChangeRequest) -> Result<Prepared, Fault> {
-    let ChangeRequest { room, path, create, author, change } = changing;
-    let mut writer = leading.documents.writer(room, &path).lock_owned().await;
-    shard.wait_for_read_consistency(Consistency::Linearizable.into()).await?;
-    if find(shard, room, &path)?.is_none() {
-        open(shard, leading, room, &path, create, &author).await?;
+pub async fn prepare(
+    shard: &Arc<Shard>,
+    leading: &LeaderState,
+    claims: &Claims,
+    changing: ChangeRequest,
+) -> Result<Prepared, Fault> {
+    let ChangeRequest { room, path, create, request_id, change } = changing;
+    let author = claims.participant.clone();
+    let mut turn = Turn::wait(shard, leading, room, path.clone()).await?;
+    let made = if is_retried_push(shard, claims, &request_id, room, &path)? {
+        // The state machine returns the first result. The change itself may not fit the document a second time.
+        Made { update: None, revision: None }
+    } else {
+        // Creating a document is a revision of its own for texts and patches, also if the change is then refused.
+        if !matches!(change, Change::Blocks(_)) && find(shard, room, &path)?.is_none() {
+            open(shard, leading, room, &path, create, &author).await?;
+        }
+        turn.make(shard, leading, create, change).await?
+    };
+    if let Made { update: None, revision: Some(revision) } = made {
+        return Ok(Prepared::Same(revision.0));
     }
-    let found = find(shard, room, &path)?.ok_or_else(|| Fault::document_not_found(path.as_str()))?;
-    let client = client(&mut writer, found.number)?;
-    let lease = shard.workers().residents().lease(leading.term, room, found.number).await;
-    let changing = lease.run(shard, Some(client), move |resident, header| {
-        resident.change(&change, header.bytes() as usize).map_err(refusal)
-    });
-    let (lease, header, update) = changing.await?;
-    let Some(update) = update else { return Ok(Prepared::Same(header.document.revision.0)) };
-    // The document exists at this point, so pass `create = false`. If the document is deleted before the update is
-    // applied, the update must not recreate it.
-    let (operation, pushing) =
-        leading.documents.admit(shard, PushRequest { room, path, create: Some(false), author, update }).await?;
-    Ok(Prepared::Propose(Box::new(PendingChange { operation, pushing: Some(pushing), writer, _lease: lease })))
+    // If the edited document is deleted before the update is applied, the update must not recreate it.
+    let (create, update) = (Some(made.revision.is_none()), made.update.unwrap_or(EMPTY_UPDATE));
+    let pushing = PushRequest { room, path, create, author, update };
+    let (operation, pushing) = leading.documents.admit(shard, pushing).await?;
+    Ok(Prepared::Propose(Box::new(PendingChange { operation, pushing, turn })))
 }
 
-fn refusal(error: ChangeError) -> Fault {
+pub(super) fn refusal(error: ChangeError) -> Fault {
     match error {
         ChangeError::Invalid { field, rule } => Fault::field_invalid(&field, &rule),
         ChangeError::TestFailed(operation) => Fault::patch_test_failed(operation),
+        ChangeError::BlockNotFound { field, id } => {
+            let id = format!("{id:.40}");
+            let message = format!("{field} names {id}, which the document does not have: read the blocks again");
+            Fault::new(ErrorReason::BlockNotFound, message).with("field", field).with("block", id)
+        }
+        ChangeError::BlockChanged { field } => {
+            let message = format!("{field} differs from what the document has now: read the blocks again");
+            Fault::new(ErrorReason::BlockChanged, message).with("field", field)
+        }
         ChangeError::TooLarge { bytes } => Fault::too_large("change", MAX_UPDATE_BYTES, bytes),
         ChangeError::Document(reason) => unreadable(&reason),
     }
@@ -110,9 +183,13 @@ pub(super) fn client(writer: &mut Writer, document: DocumentNumber) -> Result<Yj
     if let Some(known) = writer.as_ref().filter(|known| known.document == document) {
         return Ok(known.client);
     }
-    let mut bytes = [0; 4];
-    getrandom::fill(&mut bytes).map_err(|_| Fault::internal("randomness"))?;
-    let client = YjsClient(u32::from_le_bytes(bytes).into());
+    let client = random_client()?;
     *writer = Some(LeaderYjsClientId { document, client });
     Ok(client)
+}
+
+fn random_client() -> Result<YjsClient, Fault> {
+    let mut bytes = [0; 4];
+    getrandom::fill(&mut bytes).map_err(|_| Fault::internal("randomness"))?;
+    Ok(YjsClient(u32::from_le_bytes(bytes).into()))
 }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_auth::Claims;
+use conclave_document::{DocumentError, Resident};
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;
 use conclave_room::{DocumentView, read};
-use conclave_types::{DocumentNumber, DocumentPath, RoomName, RoomUid};
-use serde_json::Value;
+use conclave_types::{DocumentNumber, DocumentPath, Revision, RoomName, RoomUid};
 use tokio::time::timeout;
 
 use super::join::{DocumentReader, Header, unreadable};
@@ -43,7 +43,10 @@ pub async fn describe(
     let version = versions::optional(request.version);
     let is_present_value = !request.pointer.is_empty() && version.is_none() && part.revision().is_none();
     let rendered = match is_present_value {
-        true => json_of_resident(shard, room, found.number, request.pointer.clone()).await?,
+        true => {
+            let pointer = request.pointer.clone();
+            with_resident(shard, room, found.number, move |resident| json(resident, &pointer)).await?
+        }
         false => None,
     };
     let whole = DocumentReader::of(shard, room, found.number);
@@ -67,19 +70,17 @@ pub async fn describe(
     Ok(v1::DescribeDocumentResponse { document, json, revision, next_page_token })
 }
 
-/// Returns the JSON at `pointer` from a document that stays loaded, or `None` if other requests hold that too long.
-async fn json_of_resident(
+/// Reads from a document that stays loaded. Returns `None` if other requests hold that too long.
+pub(super) async fn with_resident<T: Send + 'static>(
     shard: &Arc<Shard>,
     room: RoomUid,
     document: DocumentNumber,
-    pointer: String,
-) -> Result<Option<(Header, Arc<str>)>, Fault> {
+    read: impl FnOnce(&Resident) -> Result<T, Fault> + Send + 'static,
+) -> Result<Option<(Header, T)>, Fault> {
     let leasing = shard.workers().residents().lease(shard.leading()?.term, room, document);
     let Ok(lease) = timeout(MAX_LEASE_WAIT, leasing).await else { return Ok(None) };
-    let reading = lease.run(shard, None, move |resident, _| {
-        text(resident.json(&pointer).map_err(|reason| unreadable(&reason))?.as_ref())
-    });
-    reading.await.map(|(_, header, json)| Some((header, json)))
+    let (_, header, read) = lease.run(shard, None, move |resident, _| read(resident)).await?;
+    Ok(Some((header, read)))
 }
 
 pub(super) async fn page_of_json(
@@ -92,7 +93,8 @@ pub(super) async fn page_of_json(
         Some(json) => json,
         None => {
             let (bytes, wanted) = (whole.size_at_saved_version(source.version)?, source.clone());
-            shard.workers().load(bytes, move || json(&whole, &wanted)).await??
+            let rendering = move || json(&load(&whole, wanted.version, wanted.revision)?, &wanted.pointer);
+            shard.workers().load(bytes, rendering).await??
         }
     };
     cut(shard, source, json, part)
@@ -104,19 +106,29 @@ fn cut(shard: &Shard, source: Source, json: Arc<str>, part: Part) -> Result<Page
     Ok(page)
 }
 
-fn json(whole: &DocumentReader, source: &Source) -> Result<Arc<str>, Fault> {
-    let content = match source.version {
-        Some(_) => whole.content_at_saved_version(source.version)?,
-        None => whole.content_at_room_revision(source.revision)?.ok_or_else(outdated)?,
+/// Loads a saved version of a document, or else its content at a revision of the room.
+pub(super) fn load(whole: &DocumentReader, version: Option<Revision>, revision: Revision) -> Result<Resident, Fault> {
+    let content = match version {
+        Some(_) => whole.content_at_saved_version(version)?,
+        None => whole.content_at_room_revision(revision)?.ok_or_else(outdated)?,
     };
-    let document = conclave_document::Resident::load(content.base.as_deref(), &content.updates, None);
-    let json = document.and_then(|document| document.json(&source.pointer));
-    text(json.map_err(|reason| unreadable(&reason))?.as_ref())
+    Resident::load(content.base.as_deref(), &content.updates, None).map_err(|reason| unreadable(&reason))
 }
 
-fn text(value: Option<&Value>) -> Result<Arc<str>, Fault> {
+fn json(document: &Resident, pointer: &str) -> Result<Arc<str>, Fault> {
+    let value = document.json(pointer).map_err(unrendered)?;
     let value = value.ok_or_else(|| Fault::field_invalid("pointer", "names nothing that is there"))?;
     Ok(value.to_string().into())
+}
+
+/// Returns the error for a view or diff that has failed.
+pub(super) fn unrendered(reason: DocumentError) -> Fault {
+    match reason {
+        DocumentError::TooManyFormats { limit_bytes, bytes } => {
+            Fault { message: reason.to_string(), ..Fault::too_large("formats", limit_bytes, bytes) }
+        }
+        _ => unreadable(&reason),
+    }
 }
 
 /// Returns one page of the documents that the caller may open. Other documents are skipped, so the function may have to

@@ -77,9 +77,13 @@ impl Part {
             return Err(invalid_page_token_error());
         }
         let end = json.floor_char_boundary(offset + bytes);
-        let next_page_token = if end < json.len() { format!("{}-{end}", revision.0) } else { String::new() };
+        let next_page_token = if end < json.len() { page_token(revision, end) } else { String::new() };
         Ok(Page { json: json[offset..end].to_owned(), next_page_token })
     }
+}
+
+pub fn page_token(revision: Revision, offset: usize) -> String {
+    format!("{}-{offset}", revision.0)
 }
 
 fn invalid_page_token_error() -> Fault {

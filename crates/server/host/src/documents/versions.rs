@@ -13,7 +13,8 @@ use conclave_types::limits::{MAX_UNARY_BYTES, MAX_VERSION_LABEL_BYTES};
 use conclave_types::{DocumentPath, Revision, RoomUid};
 use prost::Message;
 
-use super::join::{DocumentReader, unreadable};
+use super::describe::unrendered;
+use super::join::DocumentReader;
 use super::lookup::find;
 use crate::faults::Fault;
 use crate::fields;
@@ -98,7 +99,7 @@ pub async fn diff(
     let revision = whole.header()?.revision.0;
     let compared = shard.workers().load(bytes, move || {
         let (from, to) = (whole.content_at_saved_version(Some(from))?, whole.content_at_saved_version(to)?);
-        compare(state(&from), state(&to)).map_err(|reason| unreadable(&reason))
+        compare(state(&from), state(&to)).map_err(unrendered)
     });
     let response = differences(compared.await??, revision);
     match response.encoded_len() {

@@ -1,5 +1,6 @@
 //! Tests that pushed document updates are durable and reach every reader, and that invalid ones are refused.
 
+pub mod blocks;
 mod changes;
 mod compaction;
 mod former;

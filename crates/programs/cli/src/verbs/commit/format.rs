@@ -76,6 +76,7 @@ fn kind_and_name(write: &v1::CommitWrite) -> (&'static str, Option<&str>) {
         Some(Kind::NackDeliveries(nack)) => ("nack_deliveries", &nack.parent),
         Some(Kind::PostMessage(post)) => ("post_message", &post.parent),
         Some(Kind::PushUpdate(push)) => ("push_update", &push.name),
+        Some(Kind::EditBlocks(edit)) => ("edit_blocks", &edit.name),
         Some(Kind::PutFile(put)) => ("put_file", &put.name),
         Some(Kind::FinishUpload(finish)) => ("finish_upload", &finish.name),
         Some(Kind::MoveFile(moved)) => ("move_file", &moved.name),
@@ -83,7 +84,7 @@ fn kind_and_name(write: &v1::CommitWrite) -> (&'static str, Option<&str>) {
         Some(Kind::AppendToStream(append)) => ("append_to_stream", &append.name),
         Some(Kind::CloseStream(close)) => ("close_stream", &close.name),
         Some(Kind::UpdateJob(update)) => ("update_job", &update.name),
-        None => return ("unknown", None),
+        Some(Kind::AddToTrash(_) | Kind::TakeFromTrash(_)) | None => return ("unknown", None),
     };
     (kind, Some(name.as_str()).filter(|name| !name.is_empty()))
 }

@@ -46,7 +46,7 @@ pub(super) async fn admit(
     Ok(in_flight)
 }
 
-fn is_retry(ctx: &Context, request_id: &str) -> Result<bool, Fault> {
+pub(super) fn is_retry(ctx: &Context, request_id: &str) -> Result<bool, Fault> {
     match ctx.frame {
         Some(frame) => Ok(frame.is_repeated),
         None if request_id.is_empty() => Ok(false),

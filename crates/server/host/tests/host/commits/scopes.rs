@@ -9,6 +9,7 @@ use super::requests::{
 use super::{JOBS, NOTES, assert_commit_failed_at_field};
 use crate::calls::Caller;
 use crate::cluster::Cluster;
+use crate::documents::blocks::append;
 use crate::documents::{TEXT, replica};
 use crate::state::start_host_with_lab_room;
 
@@ -97,6 +98,7 @@ async fn each_kind_of_write_in_a_commit_needs_the_same_scope_as_the_standalone_c
         (nack(JOBS, &[failed]), "queues.receive", "nack_deliveries"),
         (post("", "hello"), "messaging.broadcast", "post_message"),
         (push(NOTES, replica(1).insert(TEXT, 0, "text").unwrap()), "sync, not read-only", "push_update"),
+        (append(NOTES, "text"), "sync, not read-only", "edit_blocks"),
     ];
     for (write, scope, field) in rows {
         let request = commit([put("state/own", "value"), write]);

@@ -194,7 +194,8 @@ fn delivery_is_read_from_its_id_its_protobuf_form_or_the_output_of_receive() {
 #[test]
 fn write_that_commits_do_not_allow_is_refused_with_its_index_and_the_allowed_writes() {
     let allowed = "putEntry, addToEntry, deleteEntry, sendItems, ackDeliveries, nackDeliveries, postMessage, \
-                   pushUpdate, putFile, finishUpload, moveFile, deleteFile, appendToStream, closeStream, updateJob";
+                   pushUpdate, putFile, finishUpload, moveFile, deleteFile, appendToStream, closeStream, updateJob, \
+                   editBlocks, addToTrash, takeFromTrash";
     for kind in ["receiveItems", "purgeItems", "createQueue", "editText", "putEntyr"] {
         let expected = format!("writes[1].{kind}: is not a field of CommitWrite, which has: {allowed}");
         assert_eq!(error_of_second_write(json!({kind: {}})), expected);

@@ -1,13 +1,18 @@
-//! Limits the number of bytes that one patch may write.
+//! Limits the number of bytes that one change may write.
 //!
 //! Without a limit, a few `copy` operations that each copy the previous copies would exhaust memory. A copy also
 //! includes text formatting and embeds, which the value's JSON form omits. Their size is therefore counted in addition
 //! to the size of the JSON.
 
+use conclave_types::limits::MAX_UPDATE_BYTES;
+use yrs::types::Attrs;
 use yrs::types::text::YChange;
 use yrs::{Any, Array, GetString, Map, Out, ReadTxn, Text, TextRef, XmlFragment, XmlOut};
 
+use super::ChangeError;
 use crate::view;
+
+pub const OVER_BUDGET: ChangeError = ChangeError::TooLarge { bytes: MAX_UPDATE_BYTES + 1 };
 
 pub struct Budget(pub usize);
 
@@ -16,6 +21,16 @@ impl Budget {
     pub fn spend(&mut self, bytes: usize) -> Option<()> {
         self.0 = self.0.checked_sub(bytes)?;
         Some(())
+    }
+
+    /// Subtracts the whole size of a copy of `value`.
+    pub fn spend_on_copy(&mut self, value: &Out, txn: &impl ReadTxn) -> Option<()> {
+        self.deduct_size_of_formats_and_embeds(value, txn)?;
+        self.spend(view::value(value.clone(), txn).to_string().len())
+    }
+
+    pub fn spend_on_formats(&mut self, formats: &Attrs) -> Option<()> {
+        formats.iter().try_for_each(|(name, format)| self.spend(name.len()).and(self.deduct_size_of_value(format)))
     }
 
     /// Subtracts the size of the text formatting and embeds in `value` from the budget. Copying `value` also copies its
@@ -45,17 +60,11 @@ impl Budget {
         for piece in text.diff(txn, YChange::identity) {
             // Copying the text stores the formatting attributes again for each uniformly formatted range, so deduct
             // their size once per range.
-            for (name, format) in piece.attributes.iter().flat_map(|formats| formats.iter()) {
-                self.spend(name.len())?;
-                self.deduct_size_of_value(format)?;
-            }
+            piece.attributes.iter().try_for_each(|formats| self.spend_on_formats(formats))?;
             match &piece.insert {
                 Out::Any(Any::String(string)) => strings += string.len(),
                 Out::Any(embedded) => self.deduct_size_of_value(embedded)?,
-                nested => {
-                    self.spend(view::value(nested.clone(), txn).to_string().len())?;
-                    self.deduct_size_of_formats_and_embeds(nested, txn)?;
-                }
+                nested => self.spend_on_copy(nested, txn)?,
             }
         }
         // Also count the strings that were inserted as embeds. The byte count `strings` covers both text and embedded
