@@ -35,6 +35,7 @@ files!(
     job_commands,
     letters,
     lives,
+    markdown,
     models,
     object_stores,
     outages,

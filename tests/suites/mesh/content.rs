@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use conclave_proto::v1::DescribeDocumentRequest;
+use conclave_tests::mesh::Window;
 use serde_json::{Value, json};
 
 use crate::mesh::fixture::{Fixture, text};
@@ -64,6 +65,33 @@ pub async fn agents_edit_one_document(fixture: &Fixture) -> Result<()> {
     let request = DescribeDocumentRequest { name: "rooms/writing/documents/plan".into(), ..Default::default() };
     ensure!(serde_json::from_str::<Value>(&client.call(request).await?.json)? == expected);
     ensure!(alice.call("documents", json!({})).await?["documents"][0]["path"] == "plan");
+    agents_edit_rich_text(&alice, &bob.with_answer_bytes(SMALL_ANSWER_BYTES)).await?;
     alice.call("delete_file", json!({"path": "plan"})).await?;
     bob.refused("documents", json!({"path": "plan"}), "not_found").await.map(drop)
+}
+
+async fn agents_edit_rich_text(alice: &Window, bob: &Window) -> Result<()> {
+    let mut blocks = vec!["# Plan".to_owned(), "a".repeat(SMALL_ANSWER_BYTES / 2), "b".repeat(SMALL_ANSWER_BYTES / 2)];
+    alice.call("edit_document", json!({"path": "plan", "markdown": blocks.join("\n\n")})).await?;
+    let read = json!({"path": "plan", "markdown": true, "schema": "bold=strong"});
+    let heading = bob.call("documents", read.clone()).await?["blocks"][0]["id"].clone();
+    blocks[0] = "# **Plan**".to_owned();
+    let replacement = json!({
+        "path": "plan", "block": heading, "place": "replace", "old": "# Plan", "markdown": blocks[0],
+        "schema": "bold=strong",
+    });
+    alice.call("edit_document", replacement.clone()).await?;
+    for (arguments, code) in [
+        (replacement, "version_conflict"),
+        (json!({"path": "plan", "block": "1-1", "place": "delete"}), "not_found"),
+        (json!({"path": "plan", "block": heading, "markdown": "a"}), "invalid_arguments"),
+        (json!({"path": "plan", "markdown": "![](a.png)"}), "invalid_arguments"),
+    ] {
+        alice.refused("edit_document", arguments, code).await?;
+    }
+    ensure!(all_pages(bob, "documents", read, "blocks", "markdown").await? == blocks);
+    let pointer = "/$tree/default/children/0/children/0/delta/0/attributes";
+    let marks = bob.call("documents", json!({"path": "plan", "pointer": pointer})).await?;
+    ensure!(marks["value"] == json!({"strong": {}}), "{marks}");
+    Ok(())
 }

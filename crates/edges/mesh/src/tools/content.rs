@@ -1,5 +1,6 @@
 //! Gives a team the files and documents of its room. Other clients of the room see the same ones.
 
+mod blocks;
 mod documents;
 mod files;
 
@@ -28,7 +29,7 @@ struct Listing {
 pub(super) async fn read(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer> {
     match (tool, arguments.text("path")) {
         ("files", Some(path)) => files::read(actor, path, arguments.number("offset").unwrap_or(0)).await,
-        (_, Some(path)) => documents::read(actor, path, arguments.text("page").unwrap_or_default()).await,
+        (_, Some(path)) => documents::read(actor, path, arguments).await,
         (_, None) => list(actor, tool, arguments).await,
     }
 }
@@ -82,13 +83,14 @@ async fn list(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer
 fn refusal(error: ClientError) -> Error {
     use ErrorReason::*;
     let code = match (error.reason, error.code) {
-        (Some(FileNotFound | DocumentNotFound), _) => Code::NotFound,
+        (Some(FileNotFound | DocumentNotFound | BlockNotFound), _) => Code::NotFound,
         (Some(ConditionFailed | PatchTestFailed | VersionNotFound), _) => {
             return Error::new(
                 Code::VersionConflict,
                 format!("{}; read it again and merge your change", error.message),
             );
         }
+        (Some(BlockChanged), _) => Code::VersionConflict,
         (Some(PathConflict), _) => Code::NameTaken,
         (Some(FilesFull | DocumentLimit | DocumentTooLarge), _) => Code::LimitReached,
         (Some(TooLarge), _) => Code::ValueTooLong,

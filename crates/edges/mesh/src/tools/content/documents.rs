@@ -6,7 +6,7 @@ use conclave_proto::v1::{
 };
 use serde_json::{Value, json};
 
-use super::{Listing, refusal};
+use super::{Listing, blocks, refusal};
 use crate::actor::Actor;
 use crate::error::{Code, Error, Result};
 use crate::room::format_time;
@@ -32,16 +32,28 @@ pub(super) async fn list(actor: &Actor, page: &str, page_size: u32) -> Result<Li
     Ok(Listing { rows: page.documents.iter().map(describe).collect(), next_page: page.next_page_token })
 }
 
-/// Returns a short document as `content`, and a long one as pieces of JSON text in `part`.
-pub(super) async fn read(actor: &Actor, path: &str, page: &str) -> Result<Answer> {
+/// Returns a short document as `content`, a short value at a pointer as `value`, and a long one of either as pieces of
+/// JSON text in `part`.
+pub(super) async fn read(actor: &Actor, path: &str, arguments: &Arguments) -> Result<Answer> {
+    let name = name(actor, path);
+    if arguments.is_argument_true("markdown") {
+        return blocks::read(actor, name, arguments).await;
+    }
+    let [pointer, page] = ["pointer", "page"].map(|name| arguments.text(name).unwrap_or_default());
     // Escapes can double the size of a part.
     let page_bytes = (actor.size.bytes / 2).max(MIN_PAGE_BYTES) as u32;
-    let request =
-        DescribeDocumentRequest { name: name(actor, path), page_bytes, page_token: page.into(), ..Default::default() };
+    let request = DescribeDocumentRequest {
+        name,
+        pointer: pointer.into(),
+        page_bytes,
+        page_token: page.into(),
+        ..Default::default()
+    };
     let response = actor.meshwork.room.call(request).await.map_err(refusal)?;
     let next_page = Some(response.next_page_token).filter(|token| !token.is_empty());
+    let field = if pointer.is_empty() { "content" } else { "value" };
     Ok(fields(match serde_json::from_str::<Value>(&response.json) {
-        Ok(content) if page.is_empty() && next_page.is_none() => json!({"content": content}),
+        Ok(content) if page.is_empty() && next_page.is_none() => json!({field: content}),
         _ => json!({"part": response.json, "next_page": next_page}),
     }))
 }
@@ -49,7 +61,9 @@ pub(super) async fn read(actor: &Actor, path: &str, page: &str) -> Result<Answer
 pub(super) async fn edit(actor: &Actor, path: &str, arguments: &Arguments, request_id: String) -> Result<Answer> {
     let name = name(actor, path);
     let root = arguments.text("root").unwrap_or(DEFAULT_ROOT);
+    let is_of_blocks = ["markdown", "block", "place"].iter().any(|field| arguments.text(field).is_some());
     let revision = match ["patch", "old", "new"].map(|field| arguments.text(field)) {
+        _ if is_of_blocks => blocks::edit(actor, name, arguments, request_id).await?,
         [Some(operations), None, None] => patch(actor, &name, operations.to_owned(), &request_id).await?,
         [None, Some(old), new] => replace(actor, &name, root, old, new.unwrap_or_default(), &request_id).await?,
         [None, None, Some(new)] => {
@@ -64,7 +78,7 @@ pub(super) async fn edit(actor: &Actor, path: &str, arguments: &Arguments, reque
 
 /// Deletes a document. Returns false if there was none.
 pub(super) async fn delete(actor: &Actor, path: &str, request_id: String) -> Result<bool> {
-    match actor.meshwork.room.call(DeleteDocumentRequest { name: name(actor, path), request_id }).await {
+    match actor.meshwork.room.call(DeleteDocumentRequest { name: name(actor, path), request_id, purge: false }).await {
         Ok(_) => Ok(true),
         Err(error) if error.reason == Some(ErrorReason::DocumentNotFound) => Ok(false),
         Err(error) => Err(refusal(error)),
