@@ -14,13 +14,16 @@ page_documents() {
     prints plan
     conclave room sync show studio notes | grep 'A program writes, too.'
 
-    cp 1.json board.json
     example 2
+    prints 'Buy \*\*milk'
+
+    cp 1.json board.json
+    example 3
     conclave room sync show studio .schemas/board.json | grep root_tag_ref
     sed 's/board/article/g' board.json > article.json
     ln -s "$EDITORS/node_modules" .
     node --input-type=module < "$here/boards.mjs"
-    example 3
+    example 4
     prints Milk
 }
 
@@ -45,8 +48,8 @@ page_queues() {
 page_trash() {
     example 1
     prints drafts/one.txt
-    [[ $(conclave room files get lab drafts/one.txt -) == draft ]]
+    [[ $(conclave room files get attic drafts/one.txt -) == draft ]]
     example 2
-    [[ $(conclave trash list lab) != *one.txt* ]]
+    [[ $(conclave trash list attic) != *one.txt* ]]
     example 3
 }

@@ -37,6 +37,8 @@ async fn run(versions: &str) -> Result<()> {
     let secret = format!("CONCLAVE_CLUSTER_TOKEN={CLUSTER_TOKEN}");
     let mut tests: Vec<&str> = vec!["env", &hosts, &secret, "node", "--test", "--test-concurrency=2"];
     tests.extend(["node.test.mjs", "docs.test.mjs", "records.test.mjs", "handlers.test.mjs", "ai.test.mjs"]);
+    // Beside the lowest Yjs, the editors would load a second one.
+    tests.extend((versions == "pinned").then_some("richtext.test.mjs"));
     match browser::Kit::find() {
         Ok(_) => tests.push("browser.test.mjs"),
         Err(lack) => report_skipped("the TypeScript library in Chromium", &lack),
