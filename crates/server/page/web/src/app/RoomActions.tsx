@@ -1,6 +1,6 @@
 // The right side of a room's head: presence, Connect, Share and the menu.
 
-import { Code as CodeIcon, Copy, Link as LinkIcon, Pin, PinOff, Settings, UserPlus } from "lucide-react";
+import { Code as CodeIcon, Copy, Link as LinkIcon, Pin, PinOff, Settings, Trash2, UserPlus } from "lucide-react";
 import { useState } from "react";
 
 import { address, can, cli, formatNumber, navigate, paths, project, quote, useCall, usePins, useRoom } from "../data";
@@ -27,6 +27,9 @@ export function RoomActions() {
                 </MenuItem>
                 <MenuItem icon={Copy} onClick={() => copy(room)}>
                     Copy name
+                </MenuItem>
+                <MenuItem icon={Trash2} to={paths.room(room, "trash")}>
+                    Deleted content
                 </MenuItem>
                 <MenuItem icon={Settings} to={paths.room(room, "settings")}>
                     Export, fork or delete

@@ -6,10 +6,10 @@ import { type ComponentType, useEffect } from "react";
 
 import {
     RoomContext,
-    caller,
     can,
     cli,
     formatNumber,
+    onlyRoom,
     paths,
     refresh,
     setParams,
@@ -18,6 +18,7 @@ import {
     useOpenRoom,
 } from "../data";
 import { Banner, Button, Card, Empty, Menu, MenuItem, Page, Tabs } from "../ui";
+import { titleOf } from "../screens/rooms/titles";
 import { AbsentService } from "./AbsentService";
 import { Boundary } from "./Boundary";
 import { later } from "./later";
@@ -43,6 +44,7 @@ const SCREENS = new Map<string, ComponentType>([
     ["routes", later(() => import("../screens/routes/Routes"))],
     ["memories", later(() => import("../screens/memories/Memories"))],
     ["tools", later(() => import("../screens/tools/Tools"))],
+    ["trash", later(() => import("../screens/trash/RoomTrash"))],
     ["people", later(() => import("../screens/people/People"))],
     ["settings", later(() => import("../screens/settings/Settings"))],
 ]);
@@ -50,7 +52,7 @@ const Queue = later(() => import("../screens/queues/Queue"));
 /** The tabs that can show the room at an earlier revision. */
 const WITH_HISTORY = ["", "documents", "state", "messages"];
 /** The tabs that move into a menu if there are more than `MAX_TABS`. */
-const LESSER_TABS = ["logs", "webhooks", "mailboxes", "routes", "memories", "tools"];
+const LESSER_TABS = ["logs", "webhooks", "mailboxes", "routes", "memories", "tools", "trash"];
 const MAX_TABS = 13;
 
 export default function RoomFrame({ room, tab, queue }: { room: string; tab: string; queue: string }) {
@@ -66,13 +68,20 @@ export default function RoomFrame({ room, tab, queue }: { room: string; tab: str
     useEffect(() => {
         if (problemCount !== undefined) void refresh("problems", "rooms");
     }, [problemCount]);
-    const crumbs = [{ label: "Rooms", to: paths.project(caller.room ? "" : "rooms") }];
+    const crumbs = [{ label: "Rooms", to: paths.project(onlyRoom() ? "" : "rooms") }];
     if (open.error instanceof RoomNotFound) {
         return (
             <Page title={room} crumbs={crumbs}>
                 <Card fill>
-                    <Empty icon={Hash} title="This room does not exist" code={cli("rooms", "create", room)}>
-                        It may have been deleted. This command creates it.
+                    <Empty
+                        icon={Hash}
+                        title="This room does not exist"
+                        code={cli("rooms", "create", room)}
+                        actions={
+                            !onlyRoom() && <Button to={paths.project("trash", { kind: "room" })}>Open the trash</Button>
+                        }
+                    >
+                        If it was deleted, it may be in the trash. This command creates a new one.
                     </Empty>
                 </Card>
             </Page>
@@ -121,7 +130,7 @@ export default function RoomFrame({ room, tab, queue }: { room: string; tab: str
     return (
         <RoomContext value={open}>
             <Page
-                title={queue || room}
+                title={queue || (described ? titleOf(described) : room)}
                 crumbs={crumbs}
                 live={open.error ? undefined : open.isConnected}
                 actions={<RoomActions />}

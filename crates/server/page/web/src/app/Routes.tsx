@@ -13,6 +13,7 @@ const PROJECT_SCREENS = new Map<string, ComponentType>([
     ["", later(() => import("../screens/home/Home"))],
     ["rooms", later(() => import("../screens/rooms/Rooms"))],
     ["pools", later(() => import("../screens/pools/Pools"))],
+    ["trash", later(() => import("../screens/trash/Trash"))],
     ["teams", later(() => import("../screens/teams/Teams"))],
     ["access", later(() => import("../screens/access/Access"))],
     ["usage", later(() => import("../screens/access/Usage"))],

@@ -12,15 +12,19 @@ import {
     Network,
     ScrollText,
     Server,
+    Trash2,
 } from "lucide-react";
 
-import { caller, can, paths, project, shortName } from "../data";
+import { caller, can, onlyRoom, paths, project } from "../data";
 
 export interface Place {
     label: string;
     icon: LucideIcon;
     to: string;
 }
+
+/** The scopes that read what the trash of a room can hold. */
+const CONTENT_SCOPES = ["sync.read", "files.read", "tables.read", "sql.read", "memory.read"];
 
 /** The tabs of a room, each with the scopes of which the caller needs one. */
 const ROOM_TABS: Record<string, string[]> = {
@@ -40,6 +44,7 @@ const ROOM_TABS: Record<string, string[]> = {
     Routes: ["manage.read=routes"],
     Memories: ["memory.read"],
     Tools: ["calls.call"],
+    Trash: CONTENT_SCOPES,
     People: ["messaging.list", "keys"],
     Settings: ["rooms.read", "secrets.read"],
 };
@@ -57,20 +62,16 @@ export function hasTeams(): boolean {
 export function places(): Record<"main" | "project" | "operator", Place[]> {
     const inProject = (label: string, icon: LucideIcon) => ({ label, icon, to: paths.project(label.toLowerCase()) });
     const onlyIf = (isAllowed: unknown, ...list: Place[]) => (isAllowed ? list : []);
+    const room = onlyRoom();
+    const seesTrash = project && !room && ["rooms.read", ...CONTENT_SCOPES].some((scope) => can(scope));
     return {
         main: [
             ...onlyIf(can("rooms.list"), { label: "Home", icon: House, to: paths.project() }),
-            ...onlyIf(
-                (project && !caller.room && roomTabs().length > 0) || can("rooms.list"),
-                inProject("Rooms", LayoutGrid),
-            ),
-            ...onlyIf(caller.room, {
-                label: shortName(caller.room),
-                icon: Hash,
-                to: paths.room(shortName(caller.room)),
-            }),
+            ...onlyIf((project && !room && roomTabs().length > 0) || can("rooms.list"), inProject("Rooms", LayoutGrid)),
+            ...onlyIf(room, { label: room, icon: Hash, to: paths.room(room) }),
             ...onlyIf(hasTeams(), inProject("Teams", Bot)),
             ...onlyIf(project && !caller.room && can("manage.read=pools"), inProject("Pools", Network)),
+            ...onlyIf(seesTrash, inProject("Trash", Trash2)),
         ],
         project: onlyIf(
             project && can("project"),

@@ -29,7 +29,7 @@ function searchOf(params: Params, before = ""): string {
 }
 
 export const paths = {
-    /** Home, or `rooms`, `teams`, `pools`, `access`, `usage` or `audit`. */
+    /** Home, or `rooms`, `teams`, `pools`, `trash`, `access`, `usage` or `audit`. */
     project: (screen = "", params?: Params) => pathOf(project ? ["p", project, screen] : [], params),
     room: (room: string, tab = "", params?: Params) => pathOf(["p", project, "rooms", room, tab], params),
     queue: (room: string, queue: string, params?: Params) =>

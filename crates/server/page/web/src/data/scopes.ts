@@ -4,7 +4,12 @@ import { type Caller, CredentialKind } from "conclave-client/api";
 
 import { caller } from "./session";
 
-const BEYOND_ADMIN = /^(secrets|keys|project|usage)/;
+const BEYOND_ADMIN = /^(secrets|keys|project|usage|purge)/;
+
+/** Returns the name of the room to which a credential is limited. Empty if it covers a group of rooms, or all. */
+export function onlyRoom(who: Caller = caller): string {
+    return who.room.endsWith("*") ? "" : who.room.replace("rooms/", "");
+}
 
 /** True if the caller has a scope, such as `rooms.write`, `state=KEY`, `state.read`, `project` or `operator`. */
 export function can(scope: string, who: Caller | undefined = caller): boolean {
@@ -12,7 +17,7 @@ export function can(scope: string, who: Caller | undefined = caller): boolean {
     if (scope === "operator") return who.operator;
     if (who.credential === CredentialKind.API_KEY || (scope === "project" && (who.managesProject || who.operator)))
         return true;
-    if (scope === "rooms.list" && who.room) return false;
+    if (scope === "rooms.list" && onlyRoom(who)) return false;
     if (who.scopes.includes("admin") && !BEYOND_ADMIN.test(scope)) return true;
     const wanted = parse(scope);
     const grants = who.scopes.map(parse).filter(({ family }) => family === wanted.family);

@@ -1,17 +1,21 @@
 // Short notices at the bottom of the window.
 
 import { CircleAlert, CircleCheck } from "lucide-react";
-import { useEffect, useRef } from "react";
+import { type ReactNode, useEffect, useRef } from "react";
 
+import { signedIn } from "../data/session";
 import { Store, useStore } from "../data/store";
 
 /** The library ends some messages with the option or variable to check, which the console does not have. */
 const ADVICE_FOR_PROGRAMS = /[:;.] [^:;.]*CONCLAVE_(TOKEN|ADDRESS).*/;
-const SHOWN_MS = { good: 3000, bad: 9000 };
-const latest = new Store<{ text: string; tone: "good" | "bad" } | undefined>(undefined);
+const SHOWN_MS = { good: 3000, bad: 9000, action: 15_000 };
+const latest = new Store<{ text: string; tone: "good" | "bad"; action?: ReactNode } | undefined>(undefined);
+// An action must not run in another project, or for another person.
+signedIn.subscribe(() => latest.value?.action && latest.set(undefined));
 
-export function toast(text: string, tone: "good" | "bad" = "good"): void {
-    latest.set({ text, tone });
+/** `action` is a button, such as Undo. */
+export function toast(text: string, tone: "good" | "bad" = "good", action?: ReactNode): void {
+    latest.set({ text, tone, action });
 }
 
 /** Returns an error as a sentence, which names a missing scope. */
@@ -50,7 +54,7 @@ export function Toasts() {
         box.current?.togglePopover(false);
         if (!shown) return;
         box.current?.togglePopover(true);
-        const timer = setTimeout(() => latest.set(undefined), SHOWN_MS[shown.tone]);
+        const timer = setTimeout(() => latest.set(undefined), SHOWN_MS[shown.action ? "action" : shown.tone]);
         return () => clearTimeout(timer);
     }, [shown]);
     return (
@@ -58,6 +62,7 @@ export function Toasts() {
             <div ref={box} popover="manual" className="toast">
                 {shown?.tone === "bad" ? <CircleAlert /> : <CircleCheck />}
                 {shown?.text}
+                {shown?.action}
             </div>
         </div>
     );

@@ -35,7 +35,7 @@ export function Share({ label, used, limit }: { label: string; used: bigint; lim
 export function useLimitFields<Key extends string>(
     labels: Labels<Key>,
     present: Amounts<NoInfer<Key>> = {},
-    { required = false } = {},
+    { required = false, unset = "No limit" } = {},
 ) {
     const [edits, setEdits] = useState<Labels<Key>>({});
     const keys = Object.keys(labels) as Key[];
@@ -47,7 +47,7 @@ export function useLimitFields<Key extends string>(
                 key={key}
                 label={labels[key]!}
                 required={required}
-                placeholder={required ? "" : "No limit"}
+                placeholder={required ? "" : unset}
                 value={textOf(key)}
                 onChange={(text) => setEdits({ ...edits, [key]: text })}
             />

@@ -1,7 +1,8 @@
 // An open document, with its editors and the state of this window's edits.
 
 import { DocumentNotFound } from "conclave-client";
-import { CloudUpload, Lock, Pencil, Trash2 } from "lucide-react";
+import { TrashKind } from "conclave-client/api";
+import { CloudUpload, Lock, Pencil } from "lucide-react";
 import { useEffect, useMemo, useState } from "react";
 
 import {
@@ -30,6 +31,7 @@ import {
     useObstacle,
 } from "../../ui";
 import { useStore } from "../../data/store";
+import { Delete } from "../trash/Delete";
 import { Content } from "./Content";
 import { Draft, type DraftStatus, textRoots } from "./draft";
 import { Editor, useEditors } from "./Editor";
@@ -204,13 +206,14 @@ function DocumentMenu({ path }: { path: string }) {
             >
                 <TextField required label="New path" value={newPath} onChange={setNewPath} />
             </Action>
-            <Action
+            <Delete
                 label="Delete…"
-                icon={Trash2}
-                scope={`sync=${path}`}
-                loses={`${path} is lost, with all its versions.`}
-                command={cli("room", "documents", "delete", operands(room, path))}
-                run={() => raw.deleteDocument({ name }).then(() => setParams({ path: "", create: "" }))}
+                kind={TrashKind.DOCUMENT}
+                path={path}
+                content="with all its versions"
+                command={(flag) => cli("room", "documents", "delete", flag, operands(room, path))}
+                remove={(purge) => raw.deleteDocument({ name, purge })}
+                onDeleted={() => setParams({ path: "", create: "" })}
             />
         </Menu>
     );

@@ -1,7 +1,8 @@
 // One file. Its preview is a raster image or plain text, so nothing in a file can run.
 
-import type { File } from "conclave-client/api";
-import { Download, Link2, Pencil, Trash2 } from "lucide-react";
+import { ConditionFailed } from "conclave-client";
+import { type File, TrashKind } from "conclave-client/api";
+import { Download, Link2, Pencil } from "lucide-react";
 import { useEffect, useState } from "react";
 
 import {
@@ -30,6 +31,7 @@ import {
     ValueView,
     useWrite,
 } from "../../ui";
+import { Delete } from "../trash/Delete";
 
 const MAX_IMAGE_BYTES = 16 << 20;
 const MAX_TEXT_BYTES = 256 << 10;
@@ -47,11 +49,19 @@ export function FilePanel({ path, onClose }: { path: string; onClose(): void }) 
     const [newPath, setNewPath] = useState(path);
     const [hours, setHours] = useState("1");
     const [link, setLink] = useState("");
+    const [seenEtag, setSeenEtag] = useState<string>();
     const write = useWrite();
     const command = (verb: string[], ...more: string[]) => cli("room", "files", verb, operands(room, path, ...more));
     const save = async () => {
         const href = await session!.files.url(path, { download: true });
         Object.assign(document.createElement("a"), { href, download: "" }).click();
+    };
+    const remove = async (purge: boolean) => {
+        const condition = seenEtag ? { kind: { case: "etag" as const, value: seenEtag } } : undefined;
+        return raw.deleteFile({ name, condition, purge }).catch((error: unknown) => {
+            if (!(error instanceof ConditionFailed)) throw error;
+            throw new Error("the file was replaced or deleted since you opened this dialog. Look at it again first");
+        });
     };
     const footer = session && (
         <>
@@ -65,13 +75,14 @@ export function FilePanel({ path, onClose }: { path: string; onClose(): void }) 
                 >
                     <TextField mono required label="New path" value={newPath} onChange={setNewPath} />
                 </Action>
-                <Action
+                <Delete
                     label="Delete…"
-                    icon={Trash2}
-                    scope={`files=${path}`}
-                    loses={`The content of ${path} is lost.`}
-                    command={command(["delete"])}
-                    run={() => raw.deleteFile({ name }).then(onClose)}
+                    kind={TrashKind.FILE}
+                    path={path}
+                    onOpen={() => setSeenEtag(read.data?.file?.etag)}
+                    command={(flag) => command(flag ? ["delete", flag] : ["delete"])}
+                    remove={remove}
+                    onDeleted={onClose}
                 />
             </Menu>
             <Action

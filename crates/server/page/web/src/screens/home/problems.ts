@@ -9,6 +9,7 @@ import {
     client,
     formatBytes,
     formatNumber,
+    onlyRoom,
     paths,
     plural,
     project,
@@ -41,7 +42,7 @@ const QUOTAS_MS = 120_000;
 const NEAR_QUOTA = 0.8;
 
 export function useProblems(everyMs = BACKGROUND_MS) {
-    const seesQueues = can("queues.list") && can(caller.room ? "rooms.read" : "rooms.list");
+    const seesQueues = can("queues.list") && can(onlyRoom() ? "rooms.read" : "rooms.list");
     const rooms = usePagedRead(["problems", "rooms"], readRooms, (page) => page.rooms, {
         everyMs,
         enabled: seesQueues,
@@ -128,10 +129,8 @@ function describeUnreachable(shards: string[]): Problem[] {
 }
 
 async function readRooms(pageToken: string, signal: AbortSignal): Promise<{ rooms: Room[]; unreachable?: string[] }> {
-    if (!caller.room) return raw.listRooms({ problemsOnly: true, pageToken, returnPartialSuccess: true }, { signal });
-    return {
-        rooms: [(await raw.getRoom({ name: `rooms/${shortName(caller.room)}`, withSummary: true }, { signal })).room!],
-    };
+    if (!onlyRoom()) return raw.listRooms({ problemsOnly: true, pageToken, returnPartialSuccess: true }, { signal });
+    return { rooms: [(await raw.getRoom({ name: caller.room, withSummary: true }, { signal })).room!] };
 }
 
 async function readMessages(): Promise<Problem[]> {

@@ -1,5 +1,6 @@
 // One memory: its records, its answers to a question, and its sources.
 
+import { TrashKind } from "conclave-client/api";
 import { Plus, Trash2 } from "lucide-react";
 import { useState } from "react";
 
@@ -35,6 +36,7 @@ import {
 } from "../../ui";
 import { useDraft } from "../access/grants";
 import { FROM_TABLES } from "../tables/results";
+import { Delete } from "../trash/Delete";
 
 /** A record's JSON, and those of its properties that are texts. Numbers are shown only within the JSON. */
 interface Row {
@@ -94,14 +96,15 @@ export function MemoryView({ memory, onDeleted }: { memory: string; onDeleted():
     const footer = (
         <>
             <span className="grow">
-                <Action
+                <Delete
                     label="Delete memory…"
-                    icon={Trash2}
-                    scope={`memory=${memory}`}
+                    kind={TrashKind.MEMORY}
+                    path={memory}
+                    content="with all its records"
                     confirmName={memory}
-                    loses={`All records of ${memory} are lost.`}
-                    command={cli("room", "memory", "delete", operands(room, memory))}
-                    run={() => raw.deleteMemory({ name }).then(onDeleted)}
+                    command={(flag) => cli("room", "memory", "delete", flag, operands(room, memory))}
+                    remove={(purge) => raw.deleteMemory({ name, purge })}
+                    onDeleted={onDeleted}
                 />
             </span>
             <Ingest memory={memory} />

@@ -1,7 +1,7 @@
 // The rooms of a project. The cluster searches them, so the screen never needs the whole list.
 
-import type { Room, RoomSummary } from "conclave-client/api";
-import { Bot, Hash, LayoutGrid, Pin, PinOff } from "lucide-react";
+import { type Room, RoomOrder, type RoomSummary } from "conclave-client/api";
+import { Bot, Hash, LayoutGrid, Lock, Pin, PinOff } from "lucide-react";
 import { useState } from "react";
 
 import {
@@ -11,6 +11,7 @@ import {
     formatBytes,
     formatNumber,
     navigate,
+    onlyRoom,
     paths,
     plural,
     shortName,
@@ -18,15 +19,34 @@ import {
     useParam,
     usePins,
 } from "../../data";
-import { Ago, Button, Card, type Column, Empty, Filter, Icon, Link, Page, Segmented, Table, TextField } from "../../ui";
+import {
+    Ago,
+    Button,
+    Card,
+    type Column,
+    Empty,
+    Filter,
+    Icon,
+    Link,
+    Page,
+    Segmented,
+    Select,
+    Table,
+    TextField,
+} from "../../ui";
 import { ProblemBadge } from "../home/ProblemBadge";
 import { CreateRoom } from "./CreateRoom";
+import { searchFor, titleOf } from "./titles";
 import { Unreachable } from "./Unreachable";
 import { useRooms } from "./useRooms";
 
 const SHOWS = [
     { id: "all", label: "All" },
     { id: "problems", label: "With problems" },
+];
+const ORDERS = [
+    { id: "name", label: "By name" },
+    { id: "activity", label: "By last activity" },
 ];
 const CODE = {
     Shell: cli("rooms", "create", "hello"),
@@ -36,12 +56,13 @@ const CODE = {
 const COLUMNS: Column<Room>[] = [
     {
         title: "Room",
-        cell: ({ name, annotations }) => (
+        cell: (room) => (
             <span className="inline">
-                <Icon icon={"mesh" in annotations ? Bot : Hash} />
-                <Link className="clip" to={paths.room(shortName(name))}>
-                    {shortName(name)}
+                <Icon icon={"mesh" in room.annotations ? Bot : Hash} />
+                <Link className="clip" to={paths.room(shortName(room.name))}>
+                    {titleOf(room)}
                 </Link>
+                {room.locked && <Icon icon={Lock} label="Locked against deletion" />}
             </span>
         ),
     },
@@ -69,7 +90,7 @@ const COLUMNS: Column<Room>[] = [
     },
     {
         title: "Last activity",
-        cell: ({ summary }) => summary && <Ago time={summary.lastActivityTime} />,
+        cell: ({ summary, activityTime }) => <Ago time={activityTime ?? summary?.lastActivityTime} />,
         width: 96,
         align: "right",
         className: "muted",
@@ -79,7 +100,7 @@ const COLUMNS: Column<Room>[] = [
 ];
 
 export default function Rooms() {
-    return caller.room || can("rooms.list") ? <RoomList /> : <OpenByName />;
+    return onlyRoom() || can("rooms.list") ? <RoomList /> : <OpenByName />;
 }
 
 function OpenByName() {
@@ -117,14 +138,12 @@ function OpenByName() {
 function RoomList() {
     const [typed, setTyped] = useParam("q");
     const [show, setShow] = useParam("show", "all");
+    const [order, setOrder] = useParam("order", "name");
     const text = useDebounced(typed).trim();
     const problemsOnly = show === "problems";
-    const rooms = useRooms({
-        problemsOnly,
-        ...(text.includes("=")
-            ? { annotations: [text] }
-            : { nameContains: text.toLowerCase().replace(/^rooms\//, "") }),
-    });
+    // The order of ids reads every room that the credential covers, which is cheap only for a group.
+    const byName = caller.room ? RoomOrder.ID : RoomOrder.NAME;
+    const rooms = useRooms({ problemsOnly, ...searchFor(text) }, order === "activity" ? RoomOrder.ACTIVITY : byName);
     const title = !rooms.data
         ? "Rooms"
         : rooms.hasMore
@@ -144,6 +163,7 @@ function RoomList() {
                 actions={
                     <>
                         <Segmented label="Show" options={SHOWS} value={show} onChange={setShow} />
+                        <Select bare label="Order" options={ORDERS} value={order} onChange={setOrder} />
                         <Filter label="Search rooms" value={typed} onChange={setTyped} />
                     </>
                 }
@@ -159,7 +179,7 @@ function RoomList() {
                         rooms.unreachable.length > 0
                             ? "The other shards have no such room."
                             : text
-                              ? "No room matches. Search for a part of a name, or for an annotation as key=value."
+                              ? "No room matches. Search for a part of a name, a group such as Org:42/, or an annotation as key=value."
                               : problemsOnly
                                 ? "No room has a problem."
                                 : none

@@ -55,7 +55,7 @@ export function Export() {
 export function Fork() {
     const { room, parent } = useRoom();
     const [name, setName] = useState(`${room}-fork`);
-    const [running, setRunning] = useParam("fork");
+    const [, setRunning] = useParam("fork");
     const start = async () =>
         setRunning((await raw.createRoomImport({ parent: `rooms/${name}`, source: parent })).roomImport?.name);
     return (
@@ -69,9 +69,14 @@ export function Fork() {
                     onChange={setName}
                 />
             </Action>
-            {running && <Progress name={running} onClose={() => setRunning("")} />}
+            <ForkProgress />
         </>
     );
+}
+
+export function ForkProgress() {
+    const [running, setRunning] = useParam("fork");
+    return running && <Progress name={running} onClose={() => setRunning("")} />;
 }
 
 function Progress({ name, onClose }: { name: string; onClose(): void }) {

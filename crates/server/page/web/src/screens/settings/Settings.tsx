@@ -1,10 +1,13 @@
 // A room's limits and secrets, and the actions on the room as a whole.
 
-import { Trash2 } from "lucide-react";
+import { TrashKind } from "conclave-client/api";
+import { useState } from "react";
 
 import { cli, formatDateTime, navigate, paths, raw, useCall, usePins, useRoom } from "../../data";
-import { Action, Card, Columns, Facts, Loaded, Section, Stack } from "../../ui";
+import { Card, Columns, Facts, Loaded, Section, Stack } from "../../ui";
 import { POLLED } from "../access/grants";
+import { Delete } from "../trash/Delete";
+import { Lock } from "../trash/Lock";
 import { Export, Fork } from "./Copies";
 import { FileLimits, Retention, RoomQuota, StateLimits } from "./Limits";
 import { Secrets } from "./Secrets";
@@ -13,25 +16,29 @@ export default function Settings() {
     const { room, parent } = useRoom();
     const pins = usePins();
     const read = useCall("getRoom", { name: parent }, POLLED);
-    const remove = async () => {
-        await raw.deleteRoom({ name: parent });
+    const { etag, locked = false } = read.data?.room ?? {};
+    const [seenEtag, setSeenEtag] = useState(etag);
+    const leave = () => {
         if (pins.isPinned("room", room)) pins.toggle("room", room);
         navigate(paths.project("rooms"));
     };
     const footer = (
         <>
             <span className="grow">
-                <Action
+                <Delete
                     label="Delete room…"
-                    icon={Trash2}
-                    scope="rooms.write"
+                    kind={TrashKind.ROOM}
+                    content="with all its content, keys and secrets"
+                    disabled={locked}
                     confirmName={room}
-                    done="Room deleted"
-                    command={cli("rooms", "delete", room)}
-                    run={remove}
-                    loses="All its queues, state, documents, messages, files, tables, schedules, services, secrets and keys are lost. Export the room first to keep a copy."
+                    onOpen={() => setSeenEtag(etag)}
+                    command={(flag) => cli("rooms", "delete", room, flag)}
+                    remove={(purge) => raw.deleteRoom({ name: parent, etag: seenEtag, purge })}
+                    onDeleted={leave}
+                    onUndone={() => navigate(paths.room(room))}
                 />
             </span>
+            <Lock locked={locked} />
             <Export />
             <Fork />
         </>
@@ -48,6 +55,7 @@ export default function Settings() {
                                         Name: room,
                                         Id: <span className="mono">{found?.uid}</span>,
                                         Created: formatDateTime(found?.createTime),
+                                        Locked: locked && "It cannot be deleted.",
                                     }}
                                 />
                                 <Labels title="Metadata" labels={found?.metadata} />

@@ -1,9 +1,11 @@
 // One SQLite database: the rows of its tables, its schema, and SQL.
 
-import { Database, Trash2 } from "lucide-react";
+import { TrashKind } from "conclave-client/api";
+import { Database } from "lucide-react";
 
 import { cli, operands, raw, setParams, useParam, useRead, useRoom } from "../../data";
-import { Action, Card, Code, Empty, Loaded, Select, Tabs } from "../../ui";
+import { Card, Code, Empty, Loaded, Select, Tabs } from "../../ui";
+import { Delete } from "../trash/Delete";
 import { PagedGrid } from "./Grid";
 import { FROM_TABLES, PAGE_ROWS, queryDatabase, quoted } from "./results";
 import { Sql } from "./Sql";
@@ -34,15 +36,16 @@ export function DatabaseView({ database }: { database: string }) {
     const actions = (
         <>
             {view === "rows" && table && <Select bare label="Table" options={tables} value={table} onChange={choose} />}
-            <Action
+            <Delete
                 small
                 label="Delete database…"
-                icon={Trash2}
-                scope={`sql=${database}`}
+                kind={TrashKind.DATABASE}
+                path={database}
+                content="with all its tables"
                 confirmName={database}
-                loses={`All tables of ${database} are lost.`}
-                command={cli("room", "sql", "delete", operands(room, database))}
-                run={() => raw.deleteDatabase({ name }).then(() => setParams({ database: "", table: "" }))}
+                command={(flag) => cli("room", "sql", "delete", flag, operands(room, database))}
+                remove={(purge) => raw.deleteDatabase({ name, purge })}
+                onDeleted={() => setParams({ database: "", table: "" })}
             />
         </>
     );

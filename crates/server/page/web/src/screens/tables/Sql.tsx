@@ -63,7 +63,7 @@ export function Sql({ database, namespace = "", example }: { database?: string; 
                         loses={
                             database
                                 ? "Rows that the statement changes or deletes are lost."
-                                : "A dropped table is lost. Changed rows stay in the table's earlier versions."
+                                : "A dropped table moves to the trash, unless the project has turned that off. Changed rows stay in the table's earlier versions."
                         }
                     >
                         <Code code={sql} />

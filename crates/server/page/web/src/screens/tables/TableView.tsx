@@ -1,8 +1,8 @@
 // One table: its rows at any version, its columns, and SQL.
 
 import { pages } from "conclave-client";
-import type { TableColumn, TableVersion } from "conclave-client/api";
-import { RotateCcw, Trash2 } from "lucide-react";
+import { type TableColumn, type TableVersion, TrashKind } from "conclave-client/api";
+import { RotateCcw } from "lucide-react";
 import { useEffect } from "react";
 
 import {
@@ -19,6 +19,7 @@ import {
     useRoom,
 } from "../../data";
 import { Action, Badge, Button, Card, type Column, Table, Tabs } from "../../ui";
+import { Delete } from "../trash/Delete";
 import { PagedGrid } from "./Grid";
 import { FROM_TABLES, quoted, readTable } from "./results";
 import { Sql } from "./Sql";
@@ -61,15 +62,16 @@ export function TableView({ table }: { table: string }) {
     ];
     const scope = `tables=${table}`;
     const drop = (
-        <Action
+        <Delete
             small
             label="Drop table…"
-            icon={Trash2}
-            scope={scope}
+            kind={TrashKind.TABLE}
+            path={table}
+            content="with all its rows and versions"
             confirmName={table}
-            loses={`All rows and versions of ${table} are lost.`}
-            command={cli("room", "table", "drop", operands(room, table))}
-            run={() => raw.deleteTable({ name }).then(() => setParams({ table: "", version: "" }))}
+            command={(flag) => cli("room", "table", "drop", flag, operands(room, table))}
+            remove={(purge) => raw.deleteTable({ name, purge })}
+            onDeleted={() => setParams({ table: "", version: "" })}
         />
     );
     const footer = version > 0n && (

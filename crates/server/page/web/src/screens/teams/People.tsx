@@ -196,7 +196,7 @@ function DeleteTeam() {
         <Action
             label="Delete team"
             confirmName={name}
-            loses="All agents, messages, tasks, notes, files and documents of the team are lost."
+            loses="The team’s room moves to the trash, with all agents, messages, tasks, notes, files and documents. They are lost if the project has turned its trash off."
             command={mesh("delete", [name], { yes: true })}
             run={run}
         />
