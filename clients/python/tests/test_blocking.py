@@ -10,7 +10,7 @@ def test_blocking_api_has_every_name_of_the_asynchronous_one(blocking_client, bl
     room = blocking_room
     parts = [room.state, room.messages, room.presence, room.documents, room.files, room.tools]
     parts += [room.tables, room.database("a", create=True), room.memory("a", create=True)]
-    parts += [room.job("a-1"), blocking_client.queue("a")]
+    parts += [room.job("a-1"), blocking_client.queue("a"), room.trash, blocking_client.projects]
     for blocking in [blocking_client, room, *parts, room.queue("a"), room.lock("a"), room.files.upload("a")]:
         assert {name for name in dir(blocking._inner) if not name.startswith("_")} <= set(dir(blocking))
 

@@ -5,15 +5,19 @@ import type { TokenSource } from "./credential.js";
 import { ignoring } from "./errors.js";
 import type * as api from "./generated/api.js";
 import { FieldInvalid, RoomExists, RoomNotFound } from "./generated/errors.js";
-import { namePrefix, roomName, warnIfTooLong } from "./names.js";
+import type { ListedRoom, ListingOptions, RoomFilter, WatchedRooms } from "./listings.js";
+import { listRooms, watchRooms } from "./listings.js";
+import { namePrefix, roomName } from "./names.js";
 import { Pool, type PoolOptions, type PoolSettings, settingsOf } from "./pool.js";
+import { Projects } from "./projects.js";
 import type { OnShutdown } from "./queue/worker.js";
-import { type Raw, pages, rawMethods } from "./raw.js";
-import { Room, type RoomContext } from "./room.js";
+import { type Raw, rawMethods } from "./raw.js";
+import { Room, type RoomContext, deleteRoom } from "./room.js";
 import { Session } from "./session.js";
 import { Teams } from "./teams.js";
 import type { Transport } from "./transport.js";
-import { requireInteger } from "./values.js";
+import { type DeleteOptions, type Deletion, Trash } from "./trash.js";
+import { type Labels, requireInteger } from "./values.js";
 import type { Abortable } from "./waiting.js";
 
 const DEFAULT_ADDRESS = "http://127.0.0.1:7080";
@@ -36,11 +40,20 @@ export interface ConnectOptions {
     tls?: { ca?: string; cert?: string; key?: string };
 }
 
+export interface RoomOptions extends Abortable {
+    create?: boolean;
+    /** The annotations of a room that this call creates. */
+    annotations?: Labels;
+}
+
 export class Client {
     /** Every method of the API, with retries, request ids and resumed streams. */
     readonly raw: Raw;
     /** Teams of AI agents. */
     readonly teams: Teams;
+    /** The trash of all rooms. It uses `token`, and not `roomToken`. */
+    readonly trash: Trash;
+    readonly projects: Projects;
     #connection: Connection;
     /** The rooms that have a stream, oldest first. */
     #rooms = new Map<Session, Room>();
@@ -60,16 +73,18 @@ export class Client {
         this.#connection = new Connection(address, this.#transport, options.token ?? "", retryForMs);
         this.raw = rawMethods(this.#connection);
         this.teams = new Teams(this.#connection);
+        this.trash = new Trash(this.raw);
+        this.projects = new Projects(this.raw);
     }
 
     /** Opens a session with a room, by its name or any id. With `create`, a missing room is created. */
-    async room(id: string, { create = false, signal }: { create?: boolean } & Abortable = {}): Promise<Room> {
+    async room(id: string, { create = false, annotations, signal }: RoomOptions = {}): Promise<Room> {
         const name = roomName(id);
         const connection = this.#connectionFor(id);
         const raw = connection === this.#connection ? this.raw : rawMethods(connection);
         const session = await openSession(connection, name, signal).catch(async (error: unknown) => {
             if (!(create && error instanceof RoomNotFound)) throw error;
-            const annotations = [name, `rooms/${name}`].includes(String(id)) ? undefined : { id };
+            if (![name, `rooms/${name}`].includes(String(id))) annotations = { ...annotations, id };
             await raw.createRoom({ name: `rooms/${name}`, annotations }, { signal }).catch(ignoring(RoomExists));
             return openSession(connection, name, signal);
         });
@@ -88,21 +103,24 @@ export class Client {
         return room;
     }
 
-    /**
-     * Lists the project's rooms. `namePrefix` may also be a group of ids, such as `Org:42/`.
-     * A shard that is down fails the listing. With `onUnreachable`, that function gets its name instead.
-     */
-    async *rooms(
-        filter: { namePrefix?: string; nameContains?: string; annotations?: string[] } = {},
-        { onUnreachable }: { onUnreachable?: (shard: string) => void } = {},
-    ): AsyncGenerator<api.Room, void> {
-        if (filter.namePrefix?.endsWith("/")) filter = { ...filter, namePrefix: namePrefix(filter.namePrefix) };
-        else warnIfTooLong(filter.namePrefix ?? "");
-        const request = { ...filter, returnPartialSuccess: Boolean(onUnreachable) };
-        for await (const page of pages(this.raw.listRooms, request)) {
-            for (const shard of page.unreachable) onUnreachable?.(shard);
-            yield* page.rooms;
-        }
+    /** Lists the rooms that `token` covers. */
+    rooms(filter: RoomFilter = {}, options: ListingOptions = {}): AsyncGenerator<ListedRoom, void> {
+        return listRooms(this.raw, filter, options);
+    }
+
+    /** Yields the first rooms of a list, at once and after changes, at most twice a second. */
+    watchRooms(filter: WatchedRooms = {}, options: ListingOptions = {}): AsyncGenerator<ListedRoom[], void> {
+        return watchRooms(this.raw, filter, options);
+    }
+
+    /** Moves a room to the trash without opening it. It uses `token`, and not `roomToken`. */
+    deleteRoom(id: string, options: DeleteOptions = {}): Promise<Deletion> {
+        return deleteRoom(this.raw, `rooms/${roomName(id)}`, options);
+    }
+
+    /** Moves the rooms of a group such as `Org:42/`, or with a start of names, to the trash. Locked rooms stay. */
+    async deleteRooms(prefix: string, options?: Abortable): Promise<api.DeleteRoomsResponse> {
+        return this.raw.deleteRooms({ namePrefix: namePrefix(prefix.replace(/\*$/, "")) }, options);
     }
 
     /** Returns the queues of this name in many rooms. It uses `token`, and not `roomToken`. */

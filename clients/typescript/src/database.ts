@@ -7,6 +7,7 @@ import { present } from "./raw.js";
 import type { RoomContext } from "./room.js";
 import { discard, narrow } from "./sql/results.js";
 import { type SqlValue, decodeSqlValue, encodeSqlValue } from "./sql/values.js";
+import { type DeleteOptions, type Deletion, deletionOf } from "./trash.js";
 import type { Abortable } from "./waiting.js";
 
 /** Values in one statement of `insert`. SQLite allows 32,766, and a call holds 1,000 statements. */
@@ -90,9 +91,10 @@ export class Database {
         return present((await this.#ctx.raw.getDatabase({ name: this.#name })).database);
     }
 
-    /** Deletes the database with all its tables. */
-    async delete(): Promise<void> {
-        await this.#ctx.raw.deleteDatabase({ name: this.#name });
+    /** Moves the database to the trash. */
+    async delete({ purge }: DeleteOptions = {}): Promise<Deletion> {
+        const { raw, parent } = this.#ctx;
+        return deletionOf(parent, "database", [await raw.deleteDatabase({ name: this.#name, purge })]);
     }
 
     async #collect(result: api.SqlResult, options?: Abortable): Promise<SqlResult> {

@@ -11,6 +11,7 @@ import { DocumentChange_Kind as Change, type DocumentAwareness, type Event } fro
 import { DocumentNotFound, NeedSync } from "./generated/errors.js";
 import type { RoomContext } from "./room.js";
 import { Session } from "./session.js";
+import { type DeleteOptions, type Deletion, deletionOf } from "./trash.js";
 import { concat } from "./values.js";
 import { type Abortable, Condition, sleep } from "./waiting.js";
 
@@ -115,10 +116,11 @@ export class SharedDocument {
         }
     }
 
-    /** Deletes the document for all participants. */
-    async delete(): Promise<void> {
-        await this.#session.request("deleteDocument", { name: this.#name });
+    /** Moves the document to the trash, for all participants. */
+    async delete({ purge }: DeleteOptions = {}): Promise<Deletion> {
+        const response = await this.#session.request("deleteDocument", { name: this.#name, purge });
         this.#end(new DocumentNotFound(`${this.#name} was deleted`));
+        return deletionOf(this.#session.room, "document", [response]);
     }
 
     get #name(): string {

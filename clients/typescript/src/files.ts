@@ -12,14 +12,16 @@ import {
     stage,
 } from "./files/upload.js";
 import { FileChange_Kind as Change, type File } from "./generated/api.js";
-import { FileNotFound } from "./generated/errors.js";
-import { pages, present } from "./raw.js";
+import { FieldInvalid, FileNotFound } from "./generated/errors.js";
+import { MAX_PAGE_SIZE, pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
+import { type DeleteOptions, type Deletion, deletionOf } from "./trash.js";
 import { concat, duration, requireInteger, utf8 } from "./values.js";
 import type { Abortable } from "./waiting.js";
 
 const MAX_PUT_BYTES = 256 << 10;
 const MAX_READ_BYTES = 2 << 20;
+const MAX_COMMIT_WRITES = 128;
 
 export interface ReadOptions extends Abortable {
     offset?: number;
@@ -111,17 +113,38 @@ export class Files {
 
     /** Lists the files under a prefix, at any depth. */
     async *list(prefix = ""): AsyncGenerator<File, void> {
-        for await (const page of pages(this.#ctx.raw.listFiles, { parent: this.#ctx.parent, prefix }))
-            yield* page.files;
+        const request = { parent: this.#ctx.parent, prefix, pageSize: MAX_PAGE_SIZE };
+        for await (const page of pages(this.#ctx.raw.listFiles, request)) yield* page.files;
     }
 
     async move(path: string, newPath: string, { overwrite = false } = {}): Promise<File> {
         return present((await this.#ctx.raw.moveFile({ name: this.#name(path), newPath, overwrite })).file);
     }
 
-    /** Deletes a file, and returns true if it existed. */
-    async delete(path: string, options: Pick<FileOptions, "ifEtag"> = {}): Promise<boolean> {
-        return (await this.#ctx.raw.deleteFile({ name: this.#name(path), condition: fileCondition(options) })).deleted;
+    /** Moves a file to the trash, and returns true if it existed. */
+    async delete(path: string, options: Pick<FileOptions, "ifEtag"> & DeleteOptions = {}): Promise<boolean> {
+        const request = { name: this.#name(path), condition: fileCondition(options), purge: options.purge };
+        return (await this.#ctx.raw.deleteFile(request)).deleted;
+    }
+
+    /** Moves files to the trash, up to 128 in each commit. */
+    async deleteMany(paths: readonly string[], { purge }: DeleteOptions = {}): Promise<Deletion> {
+        const results = [];
+        for (let start = 0; start < paths.length; start += MAX_COMMIT_WRITES) {
+            const batch = paths.slice(start, start + MAX_COMMIT_WRITES);
+            const commit = this.#ctx.room().commit((tx) => batch.forEach((path) => tx.files.delete(path, { purge })));
+            results.push(...(await commit).results);
+        }
+        return deletionOf(this.#ctx.parent, "file", results);
+    }
+
+    /** Moves all files below a folder to the trash. */
+    async deleteFolder(folder: string, options?: DeleteOptions): Promise<Deletion> {
+        const prefix = `${folder.replace(/\/$/, "")}/`;
+        if (prefix === "/") throw new FieldInvalid("the folder's path is empty", { metadata: { field: "folder" } });
+        const paths = [];
+        for await (const { path } of this.list(prefix)) paths.push(path);
+        return this.deleteMany(paths, options);
     }
 
     /** Yields the files under a prefix, at once and after changes. Each turn lists them again. */

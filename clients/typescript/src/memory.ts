@@ -6,8 +6,9 @@ import { ignoring } from "./errors.js";
 import type * as api from "./generated/api.js";
 import { RecordNotFound, TooLarge } from "./generated/errors.js";
 import { ingestInParts } from "./memory/split.js";
-import { pages, present } from "./raw.js";
+import { MAX_PAGE_SIZE, pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
+import { type DeleteOptions, type Deletion, deletionOf } from "./trash.js";
 import type { Abortable } from "./waiting.js";
 
 export type MemoryRecord = Record<string, unknown>;
@@ -112,7 +113,7 @@ export class Memory {
 
     /** Lists the records of a dataset, oldest first. */
     async *records(dataset = "Entity"): AsyncGenerator<MemoryRecord, void> {
-        const request = { name: this.#name, dataset };
+        const request = { name: this.#name, dataset, pageSize: MAX_PAGE_SIZE };
         for await (const page of pages(this.#raw.listMemoryRecords, request)) yield* page.recordsJson.map(parse);
     }
 
@@ -136,8 +137,9 @@ export class Memory {
         return present((await this.#raw.getMemory({ name: this.#name })).memory);
     }
 
-    async delete(): Promise<void> {
-        await this.#raw.deleteMemory({ name: this.#name });
+    /** Moves the memory to the trash. */
+    async delete({ purge }: DeleteOptions = {}): Promise<Deletion> {
+        return deletionOf(this.#parent, "memory", [await this.#raw.deleteMemory({ name: this.#name, purge })]);
     }
 }
 

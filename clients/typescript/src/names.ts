@@ -27,6 +27,15 @@ export function roomName(id: string): string {
     );
 }
 
+/** Returns the id that a room's annotation claims, if it leads to that room. Any writer can set an annotation. */
+export function idOf(name: string, claimed: string | undefined): string {
+    try {
+        return claimed && roomName(claimed) === name ? claimed : name;
+    } catch {
+        return name;
+    }
+}
+
 export function namePrefix(prefix: string): string {
     if (startOf(prefix) === prefix) {
         warnIfTooLong(prefix);

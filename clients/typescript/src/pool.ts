@@ -4,7 +4,7 @@ import { durationMs } from "@bufbuild/protobuf/wkt";
 
 import { Closed } from "./errors.js";
 import type { GetPoolResponse, PoolDelivery, PoolSettings as ApiSettings } from "./generated/api.js";
-import { isAlias, roomName, roomPattern } from "./names.js";
+import { idOf, isAlias, roomPattern } from "./names.js";
 import type { Consumer, Place, Source } from "./queue/source.js";
 import { type Handler, type WorkOptions, Worker } from "./queue/worker.js";
 import { present } from "./raw.js";
@@ -161,7 +161,7 @@ export class Pool<T> {
             this.#hasWarned = true;
             console.warn(`job.room.id is the derived name ${delivery.room}: the room was not created with its id`);
         }
-        return this.#ctx.room(idOf(delivery), delivery.roomUid);
+        return this.#ctx.room(idOf(delivery.room, delivery.roomId), delivery.roomUid);
     }
 
     async #release(consumer: string): Promise<void> {
@@ -189,13 +189,4 @@ export function settingsOf({
     const [backoffMs, maxBackoffMs] = [backoff, maxBackoff].map((time) => time && durationMs(time));
     const all = { maxAttempts, backoffMs, maxBackoffMs, concurrency, perGroup, perSecond };
     return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
-}
-
-/** Whoever may change a room can annotate it with the id of another. */
-function idOf({ room, roomId }: PoolDelivery): string {
-    try {
-        return roomId && roomName(roomId) === room ? roomId : room;
-    } catch {
-        return room;
-    }
 }

@@ -13,7 +13,7 @@ import { JobHandle } from "./queue/handle.js";
 import type { SendOptions } from "./queue/send.js";
 import { queueSource } from "./queue/source.js";
 import { type Handler, type WorkOptions, Worker } from "./queue/worker.js";
-import { pages, present } from "./raw.js";
+import { MAX_PAGE_SIZE, pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
 import { type Schema, decode, duration } from "./values.js";
 
@@ -110,7 +110,8 @@ export class Queue<T> {
 
     /** Lists the items in one state, without receiving or checking them. */
     async *items(state: keyof typeof STATES = "ready"): AsyncGenerator<Item<T>, void> {
-        for await (const page of pages(this.#ctx.raw.listItems, { parent: this.#path, state: STATES[state] })) {
+        const request = { parent: this.#path, state: STATES[state], pageSize: MAX_PAGE_SIZE };
+        for await (const page of pages(this.#ctx.raw.listItems, request)) {
             for (const item of page.items) {
                 const { body, contentType } = present(item.content);
                 yield { ...item, data: decode(body, contentType) as T };
@@ -120,7 +121,8 @@ export class Queue<T> {
 
     /** Lists the submitted jobs, until their results expire. */
     async *jobs(): AsyncGenerator<ApiJob, void> {
-        for await (const page of pages(this.#ctx.raw.listJobs, { parent: this.#path })) yield* page.jobs;
+        const request = { parent: this.#path, pageSize: MAX_PAGE_SIZE };
+        for await (const page of pages(this.#ctx.raw.listJobs, request)) yield* page.jobs;
     }
 
     /** Discards the items that are not leased, and returns their number. */

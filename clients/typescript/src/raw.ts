@@ -94,6 +94,9 @@ export function rawMethods(connection: Connection): Raw {
     return Object.fromEntries(plain.map(([name, method]) => [name, bind(method)])) as unknown as Raw;
 }
 
+/** The default is a tenth of this, so a long list would take ten times the calls. */
+export const MAX_PAGE_SIZE = 1000;
+
 /** Yields all pages of a list: `for await (const page of pages(client.raw.listQueues, { parent }))`. */
 export async function* pages<I extends { pageToken?: string }, O extends { nextPageToken: string }>(
     list: (request: I, options?: Abortable) => Promise<O>,

@@ -3,15 +3,17 @@
 
 import { type DependencyList, useCallback, useEffect, useMemo, useState } from "react";
 
+import type { Client } from "./client.js";
 import type { SharedDocument } from "./document.js";
 import { Closed, HistoryGap, ignoring } from "./errors.js";
 import type { File } from "./generated/api.js";
 import { JobNotFound, StreamNotFound } from "./generated/errors.js";
+import type { ListedRoom, WatchedRooms } from "./listings.js";
 import type { Message } from "./messages.js";
 import type { Participant } from "./presence.js";
 import type { JobStatus } from "./queue/handle.js";
 import { type Change, Drafts, type Shown } from "./react/drafts.js";
-import { useRoom } from "./react/provider.js";
+import { openPatiently, useRoom } from "./react/provider.js";
 import type { Status } from "./session.js";
 import type { FollowOptions, Piece, StreamStatus } from "./stream.js";
 import { isJson } from "./stream/writer.js";
@@ -45,6 +47,20 @@ export function useLatest<T>(
     if (latest?.source !== source) return undefined;
     if ("error" in latest) throw latest.error;
     return latest.value;
+}
+
+/** Follows the first rooms that the client's `token` covers, and needs no provider. Returns `undefined` at first. */
+export function useRooms(client: Client, filter: WatchedRooms = {}): readonly ListedRoom[] | undefined {
+    async function* watch(signal: AbortSignal) {
+        const open = async () => {
+            const lists = client.watchRooms(filter, { signal });
+            return { first: await lists.next(), lists };
+        };
+        const { first, lists } = await openPatiently("the list of rooms", open, signal);
+        if (!first.done) yield first.value;
+        yield* lists;
+    }
+    return useLatest(watch, [client, JSON.stringify(filter)]);
 }
 
 /** Puts a value, deletes the entry for `undefined`, or runs `state.update` for a function. */

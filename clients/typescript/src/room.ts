@@ -2,8 +2,10 @@
 
 import { Database } from "./database.js";
 import type { DocumentOptions, SharedDocument } from "./document.js";
+import { ignoring } from "./errors.js";
 import { Files } from "./files.js";
 import type * as api from "./generated/api.js";
+import { EtagMismatch } from "./generated/errors.js";
 import { type Lock, type LockOptions, withLock } from "./lock.js";
 import { Memory } from "./memory.js";
 import { Messages } from "./messages.js";
@@ -12,7 +14,8 @@ import { Queue } from "./queue.js";
 import { JobHandle, type JobStep, stepOf } from "./queue/handle.js";
 import { Sender } from "./queue/send.js";
 import type { OnShutdown } from "./queue/worker.js";
-import { type Raw, pages } from "./raw.js";
+import { type Raw, pages, present } from "./raw.js";
+import { RichText, type RichTextOptions } from "./richtext.js";
 import type { Session, Status } from "./session.js";
 import { State } from "./state.js";
 import { Stream } from "./stream.js";
@@ -20,7 +23,8 @@ import { TEXT_TYPE } from "./stream/writer.js";
 import { Tables } from "./tables.js";
 import { Tools } from "./tools.js";
 import { type Fenced, Transaction } from "./transaction.js";
-import type { Schema } from "./values.js";
+import { type DeleteOptions, type Deletion, Trash, deletionOf } from "./trash.js";
+import type { Labels, Schema } from "./values.js";
 import type { Abortable } from "./waiting.js";
 
 /** The things that the parts of one room share. */
@@ -43,6 +47,7 @@ export class Room {
     readonly files: Files;
     readonly tables: Tables;
     readonly tools: Tools;
+    readonly trash: Trash;
     /** The application's id, from which `name` derives. */
     readonly id: string;
     readonly name: string;
@@ -68,6 +73,7 @@ export class Room {
         this.files = new Files(ctx);
         this.tables = new Tables(ctx);
         this.tools = new Tools(ctx);
+        this.trash = new Trash(raw, ctx.parent);
     }
 
     /** Permanent id. A room that is deleted and created again has another one. */
@@ -140,6 +146,11 @@ export class Room {
         return SharedDocument.open(this.#ctx, path, options);
     }
 
+    /** Returns a document of Tiptap or ProseMirror, to read and edit it as Markdown. */
+    richText(path: string, options: RichTextOptions = {}): RichText {
+        return new RichText(this.#ctx, path, options);
+    }
+
     async *documents(): AsyncGenerator<api.Document, void> {
         for await (const page of pages(this.#ctx.raw.listDocuments, { parent: this.#ctx.parent }))
             yield* page.documents;
@@ -165,10 +176,36 @@ export class Room {
         for await (const page of pages(raw.listMemories, { parent, prefix })) yield* page.memories;
     }
 
-    /** Closes the room, and deletes it with all its data. */
-    async delete(): Promise<void> {
+    /** Returns the room's annotations, metadata and settings. */
+    async describe(): Promise<api.Room> {
+        return present((await this.#ctx.raw.getRoom({ name: this.#ctx.parent })).room);
+    }
+
+    /** Sets these annotations, removes those with `undefined`, and keeps all others. */
+    async annotate(changes: Record<string, string | undefined>): Promise<void> {
+        for (let updated; !updated;) {
+            const { name, etag, annotations: old } = await this.describe();
+            const kept = Object.entries({ ...old, ...changes }).filter(([, value]) => value !== undefined);
+            const annotations = Object.fromEntries(kept) as Labels;
+            const request = { name, etag, annotations, updateMask: { paths: ["annotations"] } };
+            updated = await this.#ctx.raw.updateRoom(request).catch(ignoring(EtagMismatch));
+        }
+    }
+
+    /** Makes the room's deletion throw `DeletionLocked`. Its content can still be deleted. */
+    async lockDeletion(): Promise<void> {
+        await this.#ctx.raw.lockRoom({ name: this.#ctx.parent });
+    }
+
+    /** Needs the scope `purge`. */
+    async unlockDeletion(): Promise<void> {
+        await this.#ctx.raw.lockRoom({ name: this.#ctx.parent, unlock: true });
+    }
+
+    /** Closes the room, and then moves it to the trash with all its data. */
+    async delete(options: DeleteOptions = {}): Promise<Deletion> {
         await this.close();
-        await this.#ctx.raw.deleteRoom({ name: this.#ctx.parent });
+        return deleteRoom(this.#ctx.raw, this.#ctx.parent, options);
     }
 
     /** Finishes running jobs and pending writes, leaves the room, and ends its watches. */
@@ -176,4 +213,8 @@ export class Room {
         await Promise.allSettled(Array.from(this.#ctx.dependents, (dependent) => dependent.close()));
         await this.#ctx.session.close();
     }
+}
+
+export async function deleteRoom(raw: Raw, name: string, { purge }: DeleteOptions): Promise<Deletion> {
+    return deletionOf(name, "room", [await raw.deleteRoom({ name, purge })]);
 }

@@ -4,7 +4,7 @@ import { ignoring } from "./errors.js";
 import type * as api from "./generated/api.js";
 import { ConditionFailed, EntryNotFound, FieldInvalid } from "./generated/errors.js";
 import type { Lock } from "./lock.js";
-import { pages, present } from "./raw.js";
+import { MAX_PAGE_SIZE, pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
 import {
     type Entry,
@@ -21,8 +21,6 @@ import { watchEntries } from "./state/watch.js";
 import { type Fenced, Transaction, type Write } from "./transaction.js";
 import { requireInteger } from "./values.js";
 import { type Abortable, Condition, backoffMs, sleep } from "./waiting.js";
-
-const MAX_PAGE_SIZE = 1000;
 
 type UpdateOptions = Omit<PutOptions, keyof WriteOptions> & Fenced & Abortable;
 
@@ -147,7 +145,7 @@ export class State {
             pageSize: Math.min(left, MAX_PAGE_SIZE),
         };
         for await (const page of pages(this.#ctx.raw.listEntries, request, options)) {
-            yield* page.entries.slice(0, left).map(entryOf<T>);
+            for (const entry of page.entries.slice(0, left)) yield entryOf<T>(entry);
             if ((left -= page.entries.length) <= 0) return;
         }
     }

@@ -16,6 +16,7 @@ import type { RoomContext } from "./room.js";
 import { decodeRecords, encodeRecords, encodeTableValue } from "./sql/records.js";
 import { discard } from "./sql/results.js";
 import { concat } from "./values.js";
+import { type DeleteOptions, type Deletion, deletionOf } from "./trash.js";
 import type { Abortable } from "./waiting.js";
 
 const FORMAT = "records";
@@ -135,9 +136,10 @@ export class Tables {
         return present((await this.#ctx.raw.getTable({ name: this.#name(table) }, options)).table);
     }
 
-    /** Deletes a table with all its versions. */
-    async drop(table: string, options?: Abortable): Promise<void> {
-        await this.#ctx.raw.deleteTable({ name: this.#name(table) }, options);
+    /** Moves a table with all its versions to the trash. */
+    async drop(table: string, { purge, signal }: DeleteOptions & Abortable = {}): Promise<Deletion> {
+        const { raw, parent } = this.#ctx;
+        return deletionOf(parent, "table", [await raw.deleteTable({ name: this.#name(table), purge }, { signal })]);
     }
 
     async *list(prefix = ""): AsyncGenerator<Table, void> {

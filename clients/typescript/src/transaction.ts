@@ -14,9 +14,11 @@ import { ConditionFailed, OtherRoom } from "./generated/errors.js";
 import type { Lock } from "./lock.js";
 import { type MessageOptions, newMessage } from "./messages.js";
 import { MAX_BATCH_ITEMS, type SendOptions, newItem } from "./queue/send.js";
+import { type BlockEdit, type RichTextOptions, blockEdit } from "./richtext.js";
 import type { Session } from "./session.js";
 import { type PutOptions, type WriteOptions, addRequest, deleteRequest, putRequest } from "./state/entries.js";
 import { type Attempt, TEXT_TYPE, fenceOf, streamData } from "./stream/writer.js";
+import type { DeleteOptions } from "./trash.js";
 import { utf8 } from "./values.js";
 
 export type Write = NonNullable<MessageInitShape<typeof CommitWriteSchema>["kind"]>;
@@ -42,6 +44,8 @@ export class Transaction {
     #conditions: Condition[] = [];
     /** The locks by the path that an error gives to their condition. */
     #fences = new Map<string, Lock>();
+    /** The edits of each write of rich text, by its document and options. */
+    #blockEdits = new Map<string, ReturnType<typeof blockEdit>[]>();
     #isSealed = false;
 
     /** @internal */
@@ -108,6 +112,22 @@ export class Transaction {
         };
     }
 
+    /** Edits of one document with equal options count as one write. */
+    richText(path: string, { root, schema }: RichTextOptions = {}) {
+        const name = `documents/${path}`;
+        const edit = (...added: BlockEdit[]): void => {
+            const edits = added.map(blockEdit);
+            this.write({ case: "editBlocks", value: { name, root, schema, edits } });
+            // The server takes one such write for each document.
+            const key = JSON.stringify([name, root, schema]);
+            const earlier = this.#blockEdits.get(key);
+            if (!earlier) return void this.#blockEdits.set(key, edits);
+            earlier.push(...edits);
+            this.#writes.pop();
+        };
+        return { edit, append: (markdown: string): void => edit({ markdown }) };
+    }
+
     get files() {
         return {
             /** Writes a file of up to 256 KiB. */
@@ -122,8 +142,11 @@ export class Transaction {
             finish: (staged: StagedFile): void => this.write({ case: "finishUpload", value: staged }),
             move: (path: string, newPath: string, { overwrite = false } = {}): void =>
                 this.write({ case: "moveFile", value: { name: `files/${path}`, newPath, overwrite } }),
-            delete: (path: string, options: Pick<FileOptions, "ifEtag"> = {}): void =>
-                this.write({ case: "deleteFile", value: { name: `files/${path}`, condition: fileCondition(options) } }),
+            delete: (path: string, options: Pick<FileOptions, "ifEtag"> & DeleteOptions = {}): void =>
+                this.write({
+                    case: "deleteFile",
+                    value: { name: `files/${path}`, condition: fileCondition(options), purge: options.purge },
+                }),
         };
     }
 

@@ -139,6 +139,28 @@ describe("in Chromium", () => {
         assert.deepEqual(uncaught, []);
     });
 
+    test("the list of a user's rooms loads after an outage, and stays through another", async (t) => {
+        const [client, group, address, own] = [connect(), `Org:${newName()}/`, await rig.relay(), await openPage()];
+        t.after(() => client.close());
+        const shows = (text) => own.getByText(`rooms: ${text}`, { exact: true }).waitFor();
+        const token = signToken("ada", ["rooms.list"], { rooms: `${group}*` });
+        await client.room(`${group}B`, { create: true });
+        rig.set(address, "down");
+        await Promise.all([
+            own.waitForEvent("console", (line) => line.text().includes("cannot be opened")),
+            own.evaluate((settings) => window.renderRooms(settings), { address, token }),
+        ]);
+        await shows("loading");
+        rig.set(address, "up");
+        await shows("B");
+        rig.set(address, "down");
+        await client.room(`${group}A`, { create: true });
+        await shows("B");
+        rig.set(address, "up");
+        await shows("A,B");
+        assert.deepEqual(uncaught, []);
+    });
+
     test("the provider retries, switches and signs out, and setters show at once and keep their order", async () => {
         const [org, address, chats] = [newName(), await rig.relay(), await openPage()];
         const shows = (text) => chats.getByText(text, { exact: true }).waitFor();

@@ -9,10 +9,12 @@ import live from "./checks/live.mjs";
 import outages from "./checks/outages.mjs";
 import queues from "./checks/queues.mjs";
 import raw from "./checks/raw.mjs";
+import rooms from "./checks/rooms.mjs";
 import sql from "./checks/sql.mjs";
 import state from "./checks/state.mjs";
 import { newName } from "./checks/support.mjs";
 import tokens from "./checks/tokens.mjs";
+import trash from "./checks/trash.mjs";
 import waits from "./checks/waits.mjs";
 
 export const checks = {
@@ -27,10 +29,12 @@ export const checks = {
     ...files,
     ...sql,
     ...raw,
+    ...rooms,
+    ...trash,
 };
 
 /** Only Node runs these, because their logic is the same in a browser. The first check of waits runs in both. */
-export const onlyInNode = new Set([...Object.keys(waits).slice(1), ...Object.keys(limits)]);
+export const onlyInNode = new Set([...Object.keys(waits).slice(1), ...Object.keys({ ...limits, ...trash })]);
 
 /** Runs a check in a new room. `room` is connected through a relay that `line` controls, and `other` directly. */
 export async function runCheck(name, rig) {
@@ -49,6 +53,7 @@ export async function runCheck(name, rig) {
             open,
             line,
             rig,
+            address,
             client: clients[0],
             raw: clients[0].raw,
             parent: `rooms/${roomName}`,

@@ -6,7 +6,7 @@ import { createRequire } from "node:module";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
 import { ROOT_CONTEXT, context, propagation } from "@opentelemetry/api";
-import { ConclaveError, Reject, RoomExists, RoomNotFound, connect } from "conclave-client";
+import { ConclaveError, DeletionLocked, Reject, RoomExists, RoomNotFound, connect } from "conclave-client";
 import { RoomProvider } from "conclave-client/react";
 import { startCluster } from "conclave-client/testing";
 import { createElement } from "react";
@@ -14,7 +14,7 @@ import { renderToString } from "react-dom/server";
 
 import "./bundles.mjs";
 import { checks, runCheck } from "./checks.mjs";
-import { newName, next, until } from "./checks/support.mjs";
+import { all, newName, next, until } from "./checks/support.mjs";
 import { rig } from "./rig.mjs";
 
 describe("in Node", { concurrency: 4 }, () => {
@@ -67,6 +67,32 @@ test("TLS needs the cluster's CA", async (t) => {
     t.after(() => Promise.all(clients.map((client) => client.close())));
     await assert.rejects(clients[0].room("secure"), /CONCLAVE_TLS_CA/);
     assert.ok(await (await clients[1].room("secure", { create: true })).queue("jobs").send(1));
+});
+
+test("a project is locked, deleted, restored and purged", { timeout: 180_000 }, async (t) => {
+    const words = ["dev", "--ephemeral", "--hosts=1", "--shards=1", "--listen=127.0.0.1:0"];
+    const dev = spawn(process.env.CONCLAVE_BIN, words, { env: {}, stdio: ["ignore", "pipe", "inherit"] });
+    t.after(() => dev.kill());
+    let greeting = "";
+    dev.stdout.on("data", (text) => (greeting += text));
+    await until(() => /#token=\S+\n/.test(greeting));
+    const [, address, token] = /(http\S+)\/console\/\S*#token=(\S+)/.exec(greeting);
+    const client = connect({ address, token });
+    t.after(() => client.close());
+    const { projects, raw } = client;
+    await until(() => projects.deleted().catch(() => false));
+    await raw.createProject({ name: "projects/shop" });
+
+    await projects.lockDeletion("shop");
+    await assert.rejects(projects.delete("shop"), DeletionLocked);
+    await projects.unlockDeletion("shop");
+    const { id } = await projects.delete("shop");
+    assert.deepEqual(await all(await projects.deleted(), "id"), [id]);
+    await projects.restore("shop", { id, withKeys: true });
+    assert.equal((await raw.getProject({ name: "projects/shop" })).project.restoring, false);
+    await projects.delete("projects/shop");
+    await projects.purge("shop");
+    await until(async () => (await projects.deleted()).length === 0);
 });
 
 test("the fixture names the remedy for a missing binary", async () => {

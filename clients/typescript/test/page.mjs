@@ -1,7 +1,7 @@
 // The page of browser.test.mjs: the checks, the React example of the docs, and the hooks that it does not use.
 
 import { SignedOut, connect, signToken } from "conclave-client";
-import { RoomProvider, useDocument, useEntries, useEntry, useStatus } from "conclave-client/react";
+import { RoomProvider, useDocument, useEntries, useEntry, useRooms, useStatus } from "conclave-client/react";
 import { Component, StrictMode, createElement as element } from "react";
 import { createRoot } from "react-dom/client";
 
@@ -63,3 +63,12 @@ window.startChats = (address, apiKey) => {
         root.render(element(StrictMode, null, element(Boundary, null, provider)));
     };
 };
+
+function Rooms({ client }) {
+    return `rooms: ${useRooms(client, { order: "id" })?.map(({ id }) => id.split("/")[1]) ?? "loading"}`;
+}
+
+window.renderRooms = (settings) =>
+    createRoot(document.querySelector("main")).render(
+        element(StrictMode, null, element(Rooms, { client: connect(settings) })),
+    );

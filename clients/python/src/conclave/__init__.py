@@ -1,6 +1,7 @@
 """The asynchronous client of Conclave. Start with `connect`; `conclave.blocking` has the same API without `await`."""
 
 from conclave import errors, v1
+from conclave._listings import room_id
 from conclave._names import room_name
 from conclave._values import Payload
 from conclave.client import Client, connect
@@ -31,6 +32,7 @@ from conclave.state import Entry
 from conclave.streams import Piece, Stream
 from conclave.tokens import sign_token
 from conclave.transaction import Transaction
+from conclave.trash import Deletion, TrashEntry
 
 __all__ = [
     "Child",
@@ -39,6 +41,7 @@ __all__ = [
     "ConditionFailed",
     "Database",
     "DeadLetter",
+    "Deletion",
     "Entry",
     "HistoryGap",
     "Job",
@@ -66,9 +69,11 @@ __all__ = [
     "Stream",
     "StreamFailed",
     "Transaction",
+    "TrashEntry",
     "WaitTimedOut",
     "connect",
     "errors",
+    "room_id",
     "room_name",
     "sign_token",
     "v1",

@@ -16,10 +16,10 @@ from conclave import errors, v1
 from conclave._batches import MAX_BATCH_BYTES, is_refusal
 from conclave._writes import file_condition
 from conclave.blocking._loop import run
+from conclave.transaction import MAX_COMMIT_WRITES
 from conclave.upload import MAX_PUT_BYTES
 lazy from conclave.fsspec import ConclaveFileSystem
 
-MAX_COMMIT_WRITES = 128
 MAX_READS_IN_FLIGHT = 64
 #: The options of `put` that a write in a commit can follow.
 COMMIT_OPTIONS = {"mode", "content_type", "metadata"}

@@ -3,6 +3,7 @@
 import hashlib
 import logging
 import re
+from contextlib import suppress
 
 from conclave.errors import FieldInvalid
 
@@ -25,6 +26,14 @@ def room_name(id: str) -> str:
         return valid[1]
     group, slash, _ = id.partition("/")
     return _hashed(group, _KEPT_OF_GROUP, 24) + _hash(id)[:24] if slash else _hashed(id, 28, 32)
+
+
+def id_of(name: str, claimed: str) -> str:
+    """Returns the id that a room's annotation claims, if it leads to that room. Any writer can set an annotation."""
+    with suppress(FieldInvalid):
+        if room_name(claimed) == name:
+            return claimed
+    return name
 
 
 def name_prefix(prefix: str) -> str:

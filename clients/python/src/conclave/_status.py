@@ -15,12 +15,16 @@ _TRANSIENT_REASONS = {"OVERLOADED", "RATE_LIMITED", "NOT_APPLIED", "STALE_EPOCH"
 TOKEN_REMEDY = "Set `token` or CONCLAVE_TOKEN to a new token from `conclave token create`."
 
 
+def class_of(reason: str) -> type[errors.ConclaveError]:
+    return _CLASSES.get(reason, errors.ConclaveError)
+
+
 def from_status(status: Status) -> errors.ConclaveError:
     info, retry = ErrorInfo(), RetryInfo()
     for detail in status.details:
         detail.Unpack(info)
         detail.Unpack(retry)
-    kind = _CLASSES.get(info.reason, errors.ConclaveError) if info.domain == "conclave" else errors.Unreachable
+    kind = class_of(info.reason) if info.domain == "conclave" else errors.Unreachable
     error = kind(status.message, **info.metadata)
     error.reason = info.reason
     error._code = status.code

@@ -1,7 +1,7 @@
 """Connects to a cluster."""
 
 import os
-from collections.abc import AsyncGenerator, Callable, Generator
+from collections.abc import AsyncGenerator, Generator, Mapping
 from contextlib import suppress
 from typing import Any, Self, Unpack
 
@@ -9,12 +9,14 @@ from conclave import errors, v1
 from conclave._connection import Connection
 from conclave._credential import Token
 from conclave._generated.raw import Raw
-from conclave._names import ID_ANNOTATION, check_start, name_prefix
-from conclave._pages import pages
+from conclave._listings import ListingOptions, list_rooms, watch_rooms
+from conclave._names import ID_ANNOTATION, name_prefix
 from conclave._transport.base import Options
 from conclave._values import T
 from conclave.pool import Pool
+from conclave.projects import Projects
 from conclave.room import Room
+from conclave.trash import Deletion, Trash
 
 DEFAULT_ADDRESS = "http://127.0.0.1:7080"
 
@@ -38,36 +40,44 @@ class Client:
         self._connection = connection
         #: Every method of the API, with the messages of `conclave.v1`.
         self.raw = Raw(connection)
+        #: The trash of all rooms.
+        self.trash = Trash(self.raw)
+        self.projects = Projects(self.raw)
 
-    async def room(self, name: str, *, create: bool = False) -> Room:
-        """Returns a room by its name or any id. Raises `RoomNotFound` if it is missing, unless `create` is set."""
+    async def room(self, name: str, *, create: bool = False, annotations: Mapping[str, str] | None = None) -> Room:
+        """Returns a room by its name or any id. Raises `RoomNotFound` if it is missing, unless `create` is set.
+
+        A room that this call creates gets `annotations`.
+        """
         room = Room(self._connection, name)
         try:
             await room.uid()
         except errors.RoomNotFound:
             if not create:
                 raise
-            annotations = {ID_ANNOTATION: room.id} if room.id != room.name else {}
+            if room.id != room.name:
+                annotations = {**(annotations or {}), ID_ANNOTATION: room.id}
             with suppress(errors.RoomExists):
                 await self.raw.create_room(v1.CreateRoomRequest(name=room.path, annotations=annotations))
         return room
 
-    async def rooms(
-        self, prefix: str = "", *, on_unreachable: Callable[[str], object] | None = None
-    ) -> AsyncGenerator[v1.Room]:
-        """Lists the rooms whose names start with `prefix`, or those of a group such as `Org:42/`.
+    def rooms(self, prefix: str = "", **options: Unpack[ListingOptions]) -> AsyncGenerator[v1.Room]:
+        """Lists the token's rooms whose names start with `prefix`, or those of a group such as `Org:42/`."""
+        return list_rooms(self.raw, prefix, options)
 
-        A shard that is down fails the listing. With `on_unreachable`, that function gets its name instead.
-        """
-        prefix = name_prefix(prefix) if prefix.endswith("/") else prefix
-        check_start(prefix)
-        request = v1.ListRoomsRequest(name_prefix=prefix, return_partial_success=on_unreachable is not None)
-        async for page in pages(self.raw.list_rooms, request):
-            if on_unreachable is not None:
-                for shard in page.unreachable:
-                    on_unreachable(shard)
-            for room in page.rooms:
-                yield room
+    def watch_rooms(
+        self, prefix: str = "", *, limit: int = 100, **options: Unpack[ListingOptions]
+    ) -> AsyncGenerator[list[v1.Room]]:
+        """Yields the first `limit` rooms of a list, at once and after changes, at most twice a second."""
+        return watch_rooms(self.raw, prefix, limit, options)
+
+    async def delete_room(self, name: str, *, purge: bool = False) -> Deletion:
+        """Moves a room to the trash without opening it, or with `purge` erases it."""
+        return await Room(self._connection, name).delete(purge=purge)
+
+    async def delete_rooms(self, prefix: str) -> v1.DeleteRoomsResponse:
+        """Moves the rooms of a group such as `Org:42/`, or with a start of names, to the trash. Locked rooms stay."""
+        return await self.raw.delete_rooms(v1.DeleteRoomsRequest(name_prefix=name_prefix(prefix.removesuffix("*"))))
 
     def queue(self, name: str, type: type[T] | None = None, *, rooms: str = "") -> Pool[T]:
         """Returns the queues of this name in `rooms`, such as `chat-*`. Default: all rooms of the token."""

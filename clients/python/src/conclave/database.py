@@ -8,6 +8,7 @@ from operator import itemgetter
 from typing import Any
 
 from conclave import _spools, errors, v1
+from conclave.trash import Deletion, deletion_of
 lazy from conclave.room import Room
 
 Value = int | float | str | bytes | None
@@ -89,9 +90,10 @@ class Database:
         """Returns the database's size and time of creation."""
         return (await self._room.raw.get_database(v1.GetDatabaseRequest(name=self._path))).database
 
-    async def delete(self) -> None:
-        """Deletes the database with all its tables."""
-        await self._room.raw.delete_database(v1.DeleteDatabaseRequest(name=self._path))
+    async def delete(self, *, purge: bool = False) -> Deletion:
+        """Moves the database to the trash, or with `purge` erases it."""
+        response = await self._room.raw.delete_database(v1.DeleteDatabaseRequest(name=self._path, purge=purge))
+        return deletion_of(self._room.name, "database", [response])
 
     async def _open(self, *, create: bool) -> None:
         try:

@@ -1,4 +1,4 @@
-"""Reads and changes a room's documents as JSON, without a Yjs library."""
+"""Reads and changes a room's documents as JSON or Markdown, without a Yjs library."""
 
 import json
 from collections.abc import AsyncGenerator, Mapping, Sequence
@@ -7,6 +7,7 @@ from typing import Any
 from conclave import v1
 from conclave._pages import pages
 from conclave._values import encode
+from conclave.trash import Deletion, deletion_of
 lazy from conclave.room import Room
 
 PAGE_BYTES = 2 << 20
@@ -35,6 +36,30 @@ class Documents:
         request = v1.PatchDocumentRequest(name=self._prefix + path, patch=encode(operations)[0].decode())
         return (await self._room.raw.patch_document(request)).revision
 
+    async def blocks(
+        self, path: str, *, root: str = "", schema: Mapping[str, str] | None = None, version: int = 0
+    ) -> Sequence[v1.Block]:
+        """Returns the blocks of a Tiptap or ProseMirror document, each with its `id` and `markdown`.
+
+        `schema` has the editor's names where they differ from Tiptap's starter kit, such as `{"bold": "strong"}`.
+        """
+        request = v1.ReadBlocksRequest(name=self._prefix + path, root=root, schema=schema, version=version)
+        return [block async for page in pages(self._room.raw.read_blocks, request) for block in page.blocks]
+
+    async def markdown(
+        self, path: str, *, root: str = "", schema: Mapping[str, str] | None = None, version: int = 0
+    ) -> str:
+        """Returns a whole Tiptap or ProseMirror document as Markdown."""
+        blocks = await self.blocks(path, root=root, schema=schema, version=version)
+        return "\n\n".join(block.markdown for block in blocks if block.markdown)
+
+    async def edit_blocks(
+        self, path: str, *edits: v1.BlockEdit, root: str = "", schema: Mapping[str, str] | None = None
+    ) -> int:
+        """Applies all edits or none, and returns the revision. Raises `BlockNotFound` for a block that was deleted."""
+        request = v1.EditBlocksRequest(name=self._prefix + path, root=root, schema=schema, edits=edits)
+        return (await self._room.raw.edit_blocks(request)).revision
+
     async def list(self) -> AsyncGenerator[v1.Document]:
         """Lists the documents by path."""
         async for page in pages(self._room.raw.list_documents, v1.ListDocumentsRequest(parent=self._room.path)):
@@ -46,6 +71,7 @@ class Documents:
         request = v1.RenameDocumentRequest(name=self._prefix + path, new_name=self._prefix + new_path)
         await self._room.raw.rename_document(request)
 
-    async def delete(self, path: str) -> None:
-        """Deletes a document. Its live copies end with `DocumentNotFound`."""
-        await self._room.raw.delete_document(v1.DeleteDocumentRequest(name=self._prefix + path))
+    async def delete(self, path: str, *, purge: bool = False) -> Deletion:
+        """Moves a document to the trash, or with `purge` erases it. Its live copies end with `DocumentNotFound`."""
+        request = v1.DeleteDocumentRequest(name=self._prefix + path, purge=purge)
+        return deletion_of(self._room.name, "document", [await self._room.raw.delete_document(request)])

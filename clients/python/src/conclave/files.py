@@ -2,14 +2,17 @@
 
 import functools
 import hashlib
-from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Mapping, Sequence
 from contextlib import aclosing
+from itertools import batched
 from typing import TypedDict, Unpack
 
 from conclave import _status, _tasks, errors, v1
 from conclave._pages import MAX_PAGE_SIZE, pages
 from conclave._values import duration
 from conclave._writes import file_condition
+from conclave.transaction import MAX_COMMIT_WRITES, Transaction
+from conclave.trash import Deletion, deletion_of
 from conclave.upload import Upload
 lazy from conclave.room import Room
 
@@ -113,10 +116,28 @@ class Files:
         request = v1.MoveFileRequest(name=self._prefix + path, new_path=new_path, overwrite=overwrite)
         return (await self._room.raw.move_file(request)).file
 
-    async def delete(self, path: str, *, if_revision: int | None = None) -> bool:
-        """Deletes a file, and returns whether it existed."""
-        request = v1.DeleteFileRequest(name=self._prefix + path, condition=file_condition(if_revision))
+    async def delete(self, path: str, *, if_revision: int | None = None, purge: bool = False) -> bool:
+        """Moves a file to the trash, or with `purge` erases it. Returns whether it existed."""
+        request = v1.DeleteFileRequest(name=self._prefix + path, condition=file_condition(if_revision), purge=purge)
         return (await self._room.raw.delete_file(request)).deleted
+
+    async def delete_many(self, paths: Sequence[str], *, purge: bool = False) -> Deletion:
+        """Moves files to the trash, up to 128 in each commit."""
+        if isinstance(paths, str):
+            raise TypeError("delete_many() takes a list of paths; for one file, use delete()")
+        results: list[v1.WriteResult] = []
+        for batch in batched(paths, MAX_COMMIT_WRITES, strict=False):
+            tx = Transaction()
+            for path in batch:
+                tx.files.delete(path, purge=purge)
+            results += (await self._room.commit(tx)).results
+        return deletion_of(self._room.name, "file", results)
+
+    async def delete_folder(self, folder: str, *, purge: bool = False) -> Deletion:
+        """Moves all files below a folder to the trash."""
+        if not (folder := folder.removesuffix("/")):
+            raise errors.FieldInvalid("the folder's path is empty", field="folder")
+        return await self.delete_many([file.path async for file in self.list(f"{folder}/")], purge=purge)
 
     async def watch(self, prefix: str = "", *, after: int | None = None) -> AsyncGenerator[v1.Event]:
         """Yields an event with `file_change` for each change after a revision, or from now. Raises `HistoryGap`."""

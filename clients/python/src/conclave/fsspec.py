@@ -14,15 +14,17 @@ from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 from fsspec.utils import other_paths
 
 from conclave import blocking, errors, v1
-from conclave._copies import MAX_COMMIT_WRITES, Copies
+from conclave._copies import Copies
 from conclave._credential import Token
 from conclave._transport.base import Options
 from conclave.files import WriteOptions
+from conclave.trash import Deletion, TrashFilter
 
 MAX_CACHED_ROOMS = 256
 _ERROR_NUMBERS = {
     "FILE_NOT_FOUND": errno.ENOENT,
     "ROOM_NOT_FOUND": errno.ENOENT,
+    "TRASH_ENTRY_NOT_FOUND": errno.ENOENT,
     "FILE_VERSION_GONE": errno.ESTALE,
     "CONDITION_FAILED": errno.EEXIST,
     "PATH_CONFLICT": errno.EEXIST,
@@ -166,12 +168,14 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
                     self.cp_file(source, target)
                     room.files.delete(old, if_revision=file.revision)
 
-    def rm_file(self, path: str) -> None:
+    def rm_file(self, path: str) -> Deletion:
         with self._at(path) as (room, inner):
-            if (not inner or not room.files.delete(inner)) and self.info(path):
+            if self.info(path)["type"] != "file":
                 raise IsADirectoryError(errno.EISDIR, "a folder needs recursive=True", path)
+            return room.files.delete_many([inner])
 
-    def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
+    def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> Deletion:
+        """Moves files to the trash, and returns the argument with which `restore` undoes exactly this call."""
         paths = self.expand_path(path, recursive=recursive, maxdepth=maxdepth)
         if len(paths) == 1 and not recursive:
             return self.rm_file(paths[0])
@@ -179,11 +183,25 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
         for name, _, inner in (path.partition("/") for path in paths):
             if inner:
                 by_room.setdefault(name, []).append(inner)
+        deletion = []
         for name, files in by_room.items():
-            for start in range(0, len(files), MAX_COMMIT_WRITES):
-                with self._at(name) as (room, _), room.transaction() as tx:
-                    for file in files[start : start + MAX_COMMIT_WRITES]:
-                        tx.files.delete(file)
+            with self._at(name) as (room, _):
+                deletion += room.files.delete_many(files)
+        return deletion
+
+    def restore(self, what: str | Deletion, since: datetime | None = None) -> int:
+        """Undoes an `rm`, or brings back the deleted files at or below a path. Returns the number of files."""
+        if not isinstance(what, str):
+            with _as_os_errors(None):
+                return self._client.trash.restore(what)
+        files = TrashFilter(kind="file", since=since) if since else TrashFilter(kind="file")
+        with self._at(what) as (room, inner):
+            if inner:
+                # A path can have been both a file and a folder. The later deletion counts.
+                paths = (entry.path for entry in room.trash.list(**files | {"path_prefix": inner}))
+                is_file = next((path for path in paths if f"{path}/".startswith(f"{inner}/")), None) == inner
+                files |= {"path": inner} if is_file else {"path_prefix": f"{inner}/"}
+            return room.trash.restore(**files)
 
     def created(self, path: str) -> datetime:
         return datetime.fromtimestamp(self.info(path).get("created", 0), UTC)
@@ -276,13 +294,8 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def _at(self, path: str) -> Generator[tuple[blocking.Room, str]]:
         """Splits a path into its room and the rest, and turns the block's errors into `OSError`."""
         name, _, inner = self._strip_protocol(path).lstrip("/").partition("/")
-        try:
+        with _as_os_errors(path):
             yield self._room(name), inner
-        except errors.ConclaveError as error:
-            if error.reason not in _ERROR_NUMBERS:
-                # fsspec's `walk` skips a folder after any OSError, so an outage must not be one.
-                raise
-            raise OSError(_ERROR_NUMBERS[error.reason], str(error), path) from error
 
 
 class ConclaveFile(AbstractBufferedFile):  # type: ignore[misc]
@@ -331,6 +344,17 @@ class ConclaveFile(AbstractBufferedFile):  # type: ignore[misc]
         except BaseException:
             self.discard()
             raise
+
+
+@contextmanager
+def _as_os_errors(path: str | None) -> Generator[None]:
+    try:
+        yield
+    except errors.ConclaveError as error:
+        if error.reason not in _ERROR_NUMBERS:
+            # fsspec's `walk` skips a folder after any OSError, so an outage must not be one.
+            raise
+        raise OSError(_ERROR_NUMBERS[error.reason], str(error), path) from error
 
 
 def _as_list(paths: Any) -> list[Any]:

@@ -9,7 +9,8 @@ from typing import Any
 
 from conclave import errors, v1
 from conclave._ingests import SplitIngest
-from conclave._pages import pages
+from conclave._pages import MAX_PAGE_SIZE, pages
+from conclave.trash import Deletion, deletion_of
 lazy from conclave.room import Room
 
 Record = dict[str, Any]
@@ -94,7 +95,7 @@ class Memory:
 
     async def records(self, dataset: str = "Entity") -> AsyncGenerator[Record]:
         """Lists the records of a dataset, oldest first."""
-        request = v1.ListMemoryRecordsRequest(name=self._path, dataset=dataset)
+        request = v1.ListMemoryRecordsRequest(name=self._path, dataset=dataset, page_size=MAX_PAGE_SIZE)
         async for page in pages(self._raw.list_memory_records, request):
             for record in page.records_json:
                 yield json.loads(record)
@@ -120,8 +121,10 @@ class Memory:
         """Returns the size and the datasets."""
         return (await self._raw.get_memory(v1.GetMemoryRequest(name=self._path))).memory
 
-    async def delete(self) -> None:
-        await self._raw.delete_memory(v1.DeleteMemoryRequest(name=self._path))
+    async def delete(self, *, purge: bool = False) -> Deletion:
+        """Moves the memory to the trash, or with `purge` erases it."""
+        response = await self._raw.delete_memory(v1.DeleteMemoryRequest(name=self._path, purge=purge))
+        return deletion_of(self._room.name, "memory", [response])
 
     async def _open(self, *, create: bool) -> None:
         try:

@@ -3,14 +3,14 @@
 import asyncio
 import functools
 from collections.abc import AsyncGenerator
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from typing import Any, TypedDict, Unpack
 from weakref import WeakValueDictionary
 
 from conclave import _sigterm, errors, v1
 from conclave._connection import Connection, log
 from conclave._generated.raw import Raw
-from conclave._names import is_alias, room_name, room_pattern
+from conclave._names import id_of, is_alias, room_pattern
 from conclave._sources import Held, Place
 from conclave._values import T, duration
 from conclave.jobs import Job
@@ -110,10 +110,7 @@ class Pool[T = Any]:
         if not id and is_alias(name) and not self._has_warned:
             self._has_warned = True
             log.warning("job.room.id is the derived name %s: the room was not created with its id", name)
-        # Whoever may change a room can annotate it with the id of another.
-        with suppress(errors.FieldInvalid):
-            name = id if room_name(id) == name else name
-        return Room(self._connection, name)
+        return Room(self._connection, id_of(name, id))
 
     async def _list_held(self, consumer: str) -> list[Held]:
         request = v1.ConsumePoolRequest(name=self.path, rooms=self._rooms, consumer=consumer, held_only=True)

@@ -11,7 +11,7 @@ from conclave import _sigterm, _writes, errors, v1
 from conclave._batches import Batches
 from conclave._generated.raw import Raw
 from conclave._leases import MAX_BATCH_ITEMS
-from conclave._pages import pages
+from conclave._pages import MAX_PAGE_SIZE, pages
 from conclave._sources import Held, Place
 from conclave._values import T, duration
 from conclave.handles import JobHandle
@@ -78,13 +78,14 @@ class Queue[T = Any]:
 
     async def items(self, state: v1.ItemState = v1.ItemState.ITEM_STATE_READY) -> AsyncGenerator[v1.QueueItem]:
         """Lists items without receiving them."""
-        async for page in pages(self._room.raw.list_items, v1.ListItemsRequest(parent=self.path, state=state)):
+        request = v1.ListItemsRequest(parent=self.path, state=state, page_size=MAX_PAGE_SIZE)
+        async for page in pages(self._room.raw.list_items, request):
             for item in page.items:
                 yield item
 
     async def jobs(self) -> AsyncGenerator[v1.Job]:
         """Lists the submitted jobs, until their results expire."""
-        async for page in pages(self._raw.list_jobs, v1.ListJobsRequest(parent=self.path)):
+        async for page in pages(self._raw.list_jobs, v1.ListJobsRequest(parent=self.path, page_size=MAX_PAGE_SIZE)):
             for job in page.jobs:
                 yield job
 

@@ -1,9 +1,11 @@
 """A room, the entrance to all its data."""
 
 import asyncio
-from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import asynccontextmanager, suppress
 from weakref import WeakValueDictionary
+
+from google.protobuf.field_mask_pb2 import FieldMask
 
 from conclave import _loops, _tasks, errors, v1
 from conclave._batches import Batches
@@ -28,6 +30,7 @@ from conclave.streams import Stream
 from conclave.tables import Tables
 from conclave.tools import Tools
 from conclave.transaction import Transaction
+from conclave.trash import Deletion, Trash, deletion_of
 lazy from conclave.document import Document
 
 
@@ -48,6 +51,7 @@ class Room:
         self.files = Files(self)
         self.tables = Tables(self)
         self.tools = Tools(self)
+        self.trash = Trash(self.raw, self.path)
         self._connection = connection
         self._loop = asyncio.get_running_loop()
         self._open_session: Session | None = None
@@ -148,10 +152,30 @@ class Room:
         finally:
             await session.close()
 
-    async def delete(self) -> None:
-        """Deletes the room with all its data."""
+    async def annotate(self, changes: Mapping[str, str | None]) -> None:
+        """Sets these annotations, removes those with `None`, and keeps all others."""
+        while True:
+            old = await self.describe()
+            kept = {key: value for key, value in {**old.annotations, **changes}.items() if value is not None}
+            mask = FieldMask(paths=["annotations"])
+            request = v1.UpdateRoomRequest(name=self.path, annotations=kept, update_mask=mask, etag=old.etag)
+            with suppress(errors.EtagMismatch):
+                await self.raw.update_room(request)
+                return
+
+    async def lock_deletion(self) -> None:
+        """Makes the room's deletion raise `DeletionLocked`. Its content can still be deleted."""
+        await self.raw.lock_room(v1.LockRoomRequest(name=self.path))
+
+    async def unlock_deletion(self) -> None:
+        """Needs the scope `purge`."""
+        await self.raw.lock_room(v1.LockRoomRequest(name=self.path, unlock=True))
+
+    async def delete(self, *, purge: bool = False) -> Deletion:
+        """Moves the room to the trash with all its data, or with `purge` erases it."""
         await self.close()
-        await self.raw.delete_room(v1.DeleteRoomRequest(name=self.path))
+        response = await self.raw.delete_room(v1.DeleteRoomRequest(name=self.path, purge=purge))
+        return deletion_of(self.name, "room", [response])
 
     async def close(self) -> None:
         """Ends this handle's presence, tools and listeners."""

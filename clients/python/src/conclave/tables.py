@@ -8,6 +8,7 @@ from conclave import _frames, _spools, v1
 from conclave._pages import pages
 from conclave._table_values import decode_records, encode_record, encode_records
 from conclave.database import Row
+from conclave.trash import Deletion, deletion_of
 lazy from conclave.room import Room
 
 #: A sequence for `$1`, `$2` and so on, or a mapping for `$name`.
@@ -120,9 +121,10 @@ class Tables:
         """Returns the columns, the indexes and the size."""
         return (await self._room.raw.get_table(v1.GetTableRequest(name=self._path(table)))).table
 
-    async def drop(self, table: str) -> None:
-        """Deletes a table with all its versions."""
-        await self._room.raw.delete_table(v1.DeleteTableRequest(name=self._path(table)))
+    async def drop(self, table: str, *, purge: bool = False) -> Deletion:
+        """Moves a table with all its versions to the trash, or with `purge` erases it."""
+        response = await self._room.raw.delete_table(v1.DeleteTableRequest(name=self._path(table), purge=purge))
+        return deletion_of(self._room.name, "table", [response])
 
     async def list(self, prefix: str = "") -> AsyncGenerator[v1.Table]:
         """Lists the tables by name."""

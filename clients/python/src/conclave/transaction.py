@@ -6,6 +6,8 @@ from typing import Protocol, Unpack
 from conclave import _writes, errors, v1
 from conclave._values import duration
 
+MAX_COMMIT_WRITES = 128
+
 
 class Fence(Protocol):
     """A lock of either API."""
@@ -133,6 +135,18 @@ class DocumentWrites(_Writes):
         """Merges a Yjs update into a document."""
         self._write(v1.CommitWrite(push_update=v1.PushUpdateRequest(name=f"documents/{path}", update=update)))
 
+    def edit_blocks(
+        self, path: str, *edits: v1.BlockEdit, root: str = "", schema: Mapping[str, str] | None = None
+    ) -> None:
+        """Edits rich text by Markdown. Edits of one document with equal options count as one write."""
+        request = v1.EditBlocksRequest(name=f"documents/{path}", root=root, schema=schema, edits=edits)
+        self._write(v1.CommitWrite(edit_blocks=request))
+        # The server takes one such write for each document.
+        for earlier in (write.edit_blocks for write in self._tx.writes[:-1]):
+            if (earlier.name, earlier.root, earlier.schema) == (request.name, root, request.schema):
+                earlier.edits.extend(self._tx.writes.pop().edit_blocks.edits)
+                return
+
 
 class FileWrites(_Writes):
     """The writes of `Files`."""
@@ -148,6 +162,6 @@ class FileWrites(_Writes):
         request = v1.MoveFileRequest(name=f"files/{path}", new_path=new_path, overwrite=overwrite)
         self._write(v1.CommitWrite(move_file=request))
 
-    def delete(self, path: str, *, if_revision: int | None = None) -> None:
-        request = v1.DeleteFileRequest(name=f"files/{path}", condition=_writes.file_condition(if_revision))
+    def delete(self, path: str, *, if_revision: int | None = None, purge: bool = False) -> None:
+        request = v1.DeleteFileRequest(name=f"files/{path}", condition=_writes.file_condition(if_revision), purge=purge)
         self._write(v1.CommitWrite(delete_file=request))

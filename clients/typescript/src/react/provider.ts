@@ -41,7 +41,7 @@ function Opening({ client, name, create, fallback, children }: OpeningProps): Re
         const stopped = new AbortController();
         const { signal } = stopped;
         const keepOpen = async () => {
-            const room = await openPatiently(() => client.room(name, { create, signal }), signal);
+            const room = await openPatiently("the room", () => client.room(name, { create, signal }), signal);
             try {
                 signal.throwIfAborted();
                 setOpened({ client, room });
@@ -64,7 +64,8 @@ function Opening({ client, name, create, fallback, children }: OpeningProps): Re
     return createElement(RoomContext.Provider, { value: opened.room }, children);
 }
 
-async function openPatiently(open: () => Promise<Room>, signal: AbortSignal): Promise<Room> {
+/** Retries also before any gateway has answered, because a page may load during an outage. */
+export async function openPatiently<T>(what: string, open: () => Promise<T>, signal: AbortSignal): Promise<T> {
     // React's strict mode has stopped its first effect by then, so the token is fetched once.
     await Promise.resolve();
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
@@ -73,7 +74,7 @@ async function openPatiently(open: () => Promise<Room>, signal: AbortSignal): Pr
             return await open();
         } catch (error) {
             if (!isTransient(error)) throw error;
-            if (pauseMs === FIRST_PAUSE_MS) console.warn("the room cannot be opened yet:", error);
+            if (pauseMs === FIRST_PAUSE_MS) console.warn(`${what} cannot be opened yet:`, error);
         }
         await sleep(pauseMs * (0.5 + Math.random()), signal);
     }

@@ -37,7 +37,6 @@ export function valueOf<T>(entry: api.Entry): T {
 
 export function entryOf<T>(entry: api.Entry): Entry<T> {
     const { key, headers, revision, createRevision, version, writer } = entry;
-    const times = { updateTime: date(entry.updateTime), expireTime: entry.expireTime && date(entry.expireTime) };
     return {
         key,
         value: valueOf(entry),
@@ -47,7 +46,8 @@ export function entryOf<T>(entry: api.Entry): Entry<T> {
         createRevision,
         version,
         writer,
-        ...times,
+        updateTime: date(entry.updateTime),
+        expireTime: entry.expireTime && date(entry.expireTime),
     };
 }
 

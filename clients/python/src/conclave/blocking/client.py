@@ -1,6 +1,6 @@
 """The blocking client and room."""
 
-from collections.abc import Generator
+from collections.abc import Generator, Mapping
 from contextlib import contextmanager
 from typing import Self, Unpack
 
@@ -11,7 +11,7 @@ from conclave._transport.base import Options
 from conclave._values import T
 from conclave._writes import TEXT
 from conclave.blocking import parts
-from conclave.blocking._loop import Blocking, listing, on_loop, run, waiting
+from conclave.blocking._loop import Blocking, iterating, listing, on_loop, run, waiting
 from conclave.blocking.jobs import JobHandle, Stream
 from conclave.blocking.queues import Pool, Queue
 from conclave.blocking.sql import Database, Memory, Tables
@@ -31,6 +31,9 @@ class Client(Blocking[conclave.Client]):
     """See `conclave.Client`."""
 
     rooms = listing(conclave.Client.rooms)
+    watch_rooms = iterating(conclave.Client.watch_rooms)
+    delete_room = waiting(conclave.Client.delete_room)
+    delete_rooms = waiting(conclave.Client.delete_rooms)
     pools = waiting(conclave.Client.pools)
     close = waiting(conclave.Client.close)
 
@@ -38,8 +41,16 @@ class Client(Blocking[conclave.Client]):
     def raw(self) -> Raw:
         return Raw(self._inner.raw)
 
-    def room(self, name: str, *, create: bool = False) -> Room:
-        return Room(run(self._inner.room(name, create=create)))
+    @property
+    def trash(self) -> parts.Trash:
+        return parts.Trash(self._inner.trash)
+
+    @property
+    def projects(self) -> parts.Projects:
+        return parts.Projects(self._inner.projects)
+
+    def room(self, name: str, *, create: bool = False, annotations: Mapping[str, str] | None = None) -> Room:
+        return Room(run(self._inner.room(name, create=create, annotations=annotations)))
 
     def queue(self, name: str, type: type[T] | None = None, *, rooms: str = "") -> Pool[T]:
         return Pool(self._inner.queue(name, type, rooms=rooms))
@@ -62,6 +73,9 @@ class Room(Blocking[conclave.Room]):
     commit = waiting(conclave.Room.commit)
     describe = waiting(conclave.Room.describe)
     uid = waiting(conclave.Room.uid)
+    annotate = waiting(conclave.Room.annotate)
+    lock_deletion = waiting(conclave.Room.lock_deletion)
+    unlock_deletion = waiting(conclave.Room.unlock_deletion)
     delete = waiting(conclave.Room.delete)
     close = waiting(conclave.Room.close)
 
@@ -78,6 +92,7 @@ class Room(Blocking[conclave.Room]):
         self.files = parts.Files(inner.files)
         self.tables = Tables(inner.tables)
         self.tools = parts.Tools(inner.tools)
+        self.trash = parts.Trash(inner.trash)
 
     def queue(self, name: str, type: type[T] | None = None) -> Queue[T]:
         return Queue(on_loop(lambda: self._inner.queue(name, type)))

@@ -1,11 +1,11 @@
-"""The blocking forms of a room's parts."""
+"""The blocking forms of the parts of a room and of a client."""
 
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Generator, Iterable
 from typing import Any, Self, Unpack
 
 lazy import pycrdt
 
-from conclave import documents, errors, files, lock, messages, presence, state, tools, upload, v1
+from conclave import documents, errors, files, lock, messages, presence, projects, state, tools, trash, upload, v1
 from conclave._values import T
 from conclave.blocking._loop import (
     Blocking,
@@ -100,6 +100,9 @@ class Documents(Blocking[documents.Documents]):
     read = waiting(documents.Documents.read)
     insert = waiting(documents.Documents.insert)
     patch = waiting(documents.Documents.patch)
+    blocks = waiting(documents.Documents.blocks)
+    markdown = waiting(documents.Documents.markdown)
+    edit_blocks = waiting(documents.Documents.edit_blocks)
     rename = waiting(documents.Documents.rename)
     delete = waiting(documents.Documents.delete)
     list = listing(documents.Documents.list)
@@ -149,6 +152,8 @@ class Files(Blocking[files.Files]):
     stat = waiting(files.Files.stat)
     move = waiting(files.Files.move)
     delete = waiting(files.Files.delete)
+    delete_many = waiting(files.Files.delete_many)
+    delete_folder = waiting(files.Files.delete_folder)
     url = waiting(files.Files.url)
     stream = iterating(files.Files.stream)
     list = listing(files.Files.list)
@@ -198,3 +203,22 @@ class Tools(Blocking[tools.Tools]):
 
     def offer(self, toolkit: str, functions: tools.Functions, *, description: str = "", private: bool = False) -> Offer:
         return Offer(run(self._inner.offer(toolkit, functions, description=description, private=private)))
+
+
+class Trash(Blocking[trash.Trash]):
+    """See `conclave.trash.Trash`."""
+
+    restore = waiting(trash.Trash.restore)
+    purge = waiting(trash.Trash.purge)
+    list = listing(trash.Trash.list)
+
+
+class Projects(Blocking[projects.Projects]):
+    """See `conclave.projects.Projects`."""
+
+    delete = waiting(projects.Projects.delete)
+    deleted = waiting(projects.Projects.deleted)
+    restore = waiting(projects.Projects.restore)
+    purge = waiting(projects.Projects.purge)
+    lock_deletion = waiting(projects.Projects.lock_deletion)
+    unlock_deletion = waiting(projects.Projects.unlock_deletion)

@@ -14,9 +14,9 @@ from urllib.parse import quote
 import ormsgpack
 
 from conclave import Room, Transaction, errors
+from conclave.transaction import MAX_COMMIT_WRITES
 
 CHUNK_BYTES = 200 << 10
-MAX_COMMIT_WRITES = 128
 MAX_REQUESTS_IN_FLIGHT = 8
 #: Keeps the longest key within 512 bytes.
 MAX_SEGMENT_BYTES = 80

@@ -1,0 +1,66 @@
+import { FieldInvalid, ScopeMissing, connect, roomName, signToken } from "conclave-client";
+
+import { all, equal, fails, newName, next } from "./support.mjs";
+
+/** Runs `check` with a client whose token covers one new group, through the check's relay. */
+function asUser(check) {
+    return async (context) => {
+        const [group, apiKey] = [`Org:${newName()}/`, await context.rig("key")];
+        const scopes = ["rooms.list", "rooms.read", "rooms.write", "state"];
+        const token = () => signToken("ada", scopes, { rooms: `${group}*`, apiKey });
+        const user = connect({ address: context.address, token });
+        const create = (chat, annotations) => user.room(group + chat, { create: true, annotations });
+        const chats = (rooms) => rooms.map(({ id }) => id.replace(group, ""));
+        await check({ ...context, user, group, create, chats }).finally(() => user.close());
+    };
+}
+
+export default {
+    "a user lists their rooms by id or activity, and by annotation": asUser(async (context) => {
+        const { user, client, group, create, chats } = context;
+        const [b] = [await create("B", { topic: "tea" }), await create("C", { topic: "cake" }), await create("A")];
+        equal(chats(await all(user.rooms({ order: "id" }))), ["A", "B", "C"]);
+        equal(chats(await all(client.rooms({ namePrefix: `${group}*`, order: "id", annotations: ["topic"] }))), [
+            ..."BC",
+        ]);
+        equal(chats(await all(user.rooms({ annotations: ["topic=tea"] }))), ["B"]);
+        await b.state.put("n", 1);
+        const [latest] = await all(user.rooms({ order: "activity" }));
+        equal([latest.id, Math.abs(latest.lastActivity - Date.now()) < 600_000], [`${group}B`, true]);
+        await fails(all(user.rooms({ order: "size" })), FieldInvalid, /id, name or activity/);
+
+        await Promise.all([b.annotate({ title: "Tea", topic: undefined }), b.annotate({ mood: "calm" })]);
+        equal(Object.entries((await b.describe()).annotations).sort(), [
+            ["id", `${group}B`],
+            ["mood", "calm"],
+            ["title", "Tea"],
+        ]);
+        await b.annotate({ id: `${group}A` });
+        equal(await all(user.rooms({ annotations: ["mood"] }), "id"), [b.name]);
+    }),
+
+    "a watch of rooms follows changes through an outage, and a group is deleted": asUser(async (context) => {
+        const { user, client, other, line, group, create, chats } = context;
+        const lists = user.watchRooms({ order: "id", limit: 2 });
+        const shows = async (...expected) => {
+            while (String(chats(await next(lists))) !== String(expected));
+        };
+        equal(await next(lists), []);
+        const [locked] = [await create("C"), await create("D"), await create("B")];
+        await shows("B", "C");
+        await line("up");
+        await create("A");
+        await shows("A", "B");
+
+        await locked.lockDeletion();
+        await fails(locked.unlockDeletion(), ScopeMissing);
+        await fails(client.deleteRooms("Org:"), FieldInvalid);
+        const { deletedCount, locked: left } = await user.deleteRooms(group);
+        equal([deletedCount, left], [3n, [`rooms/${roomName(`${group}C`)}`]]);
+        await shows("C");
+        await other.describe();
+        equal(await user.trash.restore({ room: `${group}D`, kind: "room" }), 1);
+        await shows("C", "D");
+        await fails(next(user.watchRooms({ limit: 0 })), FieldInvalid, /limit/);
+    }),
+};
