@@ -29,6 +29,15 @@ fn messages_appear_live_in_chromium() {
 }
 
 #[test]
+fn chat_example_keeps_its_answers_in_chromium_and_firefox() {
+    if let Err(missing) = Kit::find() {
+        return report_skipped(&test_name(), &missing);
+    }
+    let within = Duration::from_secs(1_200);
+    enclosed(&[Need::Isolation], within, || async { console::run("run.mjs", &["examples/chat"], &binary()?).await });
+}
+
+#[test]
 fn the_console_shows_the_log_of_a_service_in_a_container() {
     if let Err(missing) = Kit::find() {
         return report_skipped(&test_name(), &missing);

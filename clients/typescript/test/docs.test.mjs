@@ -3,14 +3,14 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { readFileSync, readdirSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 import { format } from "node:util";
 import { connect } from "conclave-client";
 
 import { newName, until } from "./checks/support.mjs";
 
-for (const project of ["examples", "chat"])
+for (const project of ["examples", "chat"].filter((folder) => existsSync(folder)))
     execFileSync("../node_modules/.bin/tsc", ["--project", project], { stdio: ["ignore", 2, 2] });
 
 for (const file of readdirSync("examples").filter((file) => /\d\.ts$/.test(file))) {

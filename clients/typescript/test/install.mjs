@@ -12,11 +12,12 @@ import { fileURLToPath } from "node:url";
 const LIBRARY = "clients/typescript";
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const folder = resolve(process.argv[2]);
+const isLowest = process.argv[3] === "lowest";
 const app = join(folder, "app");
 const installed = join(app, "node_modules/conclave-client");
 const run = (cwd, program, ...words) => execFileSync(program, words, { cwd, stdio: ["ignore", 2, 2] });
 
-if (process.argv[3] === "lowest") {
+if (isLowest) {
     const manifest = JSON.parse(readFileSync(join(root, LIBRARY, "package.json"), "utf8"));
     const { dependencies, peerDependencies, devDependencies } = manifest;
     // The peer `ai` has no lower bound, so that a program with an older one can still install the library.
@@ -42,7 +43,8 @@ run(installed, "tar", "--extract", "--strip-components=1", "--file", join(folder
 
 cpSync(join(root, "package.json"), join(folder, "root.json"));
 cpSync(join(root, LIBRARY, "test"), app, { recursive: true });
-for (const path of ["src", "tsconfig.json"])
+// The chat example needs the pinned Yjs, which Tiptap uses.
+for (const path of isLowest ? [] : ["src", "package.json", "tsconfig.json"])
     cpSync(join(root, "clients/examples/chat", path), join(app, "chat", path), { recursive: true });
 writeFileSync(join(app, "package.json"), JSON.stringify({ type: "module" }));
 const pages = readdirSync(join(root, "docs")).filter((file) => file.endsWith(".md"));

@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { WAIT_MS, after, temporaryFolder } from "./support.mjs";
 
 const PACKAGES = process.env.CONCLAVE_BROWSER ?? fileURLToPath(new URL("../../browser", import.meta.url));
-const require = createRequire(resolve(PACKAGES, "package.json"));
+export const require = createRequire(resolve(PACKAGES, "package.json"));
 const AXE = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
 const WIDE = { width: 1440, height: 900 };
 const PHONE = { width: 390, height: 844 };
@@ -20,11 +20,14 @@ export const faults = [];
 export const pages = new Set();
 let launched;
 
+export function pathOf(program) {
+    const paths = process.env.PATH.split(delimiter).map((folder) => join(folder, program));
+    return paths.find(existsSync);
+}
+
 export function browser() {
     return (launched ??= require("playwright-core").chromium.launch({
-        executablePath: process.env.PATH.split(delimiter)
-            .map((folder) => join(folder, "chromium"))
-            .find(existsSync),
+        executablePath: pathOf("chromium"),
         args: [
             "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
             "--disable-gpu",

@@ -1,28 +1,30 @@
-// A model yields its answer in pieces.
+// A real model, or without a key a script that reads the notes and files, and then asks to add a note.
 
-import { createInterface } from "node:readline";
-import { Readable } from "node:stream";
-import { setTimeout } from "node:timers/promises";
+import { openai } from "@ai-sdk/openai";
+import { simulateReadableStream } from "ai";
+import { MockLanguageModelV4 } from "ai/test";
 
-export type Message = { role: "system" | "user" | "assistant"; content: string };
+const scripted = new MockLanguageModelV4({
+    async doStream({ prompt }) {
+        const turn = prompt.slice(prompt.findLastIndex(({ role }) => role === "user"));
+        const said = (turn[0].content as { text?: string }[])[0].text;
+        const script: [text: string, tools: object][] = [
+            [`You said “${said}”. I am only a script. Let me read what we have.`, { readNotes: {}, readFiles: {} }],
+            ["Try a reload, a second tab or Stop. May I take a note?", { editNotes: { markdown: `- **${said}**` } }],
+            ["That is all I can do without `OPENAI_API_KEY`.", {}],
+        ];
+        const [text, tools] = script[Math.min(turn.filter(({ role }) => role === "tool").length, 2)];
+        const chunks = [
+            { type: "text-start", id: "text" },
+            ...text.split(/(?= )/).map((delta) => ({ type: "text-delta", id: "text", delta })),
+            { type: "text-end", id: "text" },
+            ...Object.entries(tools).map(([toolName, input]) => {
+                return { type: "tool-call", toolCallId: crypto.randomUUID(), toolName, input: JSON.stringify(input) };
+            }),
+            { type: "finish", finishReason: { unified: "stop" }, usage: { inputTokens: {}, outputTokens: {} } },
+        ];
+        return { stream: simulateReadableStream({ chunks: chunks as never[], chunkDelayInMs: 100 }) };
+    },
+});
 
-const { OPENAI_API_KEY, OPENAI_BASE_URL = "https://api.openai.com/v1", CHAT_MODEL = "gpt-4o-mini" } = process.env;
-export const model = OPENAI_API_KEY ? real : scripted;
-
-async function* scripted(messages: Message[], signal: AbortSignal): AsyncGenerator<string> {
-    const script = `You said “${messages.at(-1)?.content}”. I am only a script, but try this while I write: reload the \
-page, open it in a second tab, or press Stop. A real model would also read this:\n${messages[0]?.content.slice(0, 300)}`;
-    for (const word of script.split(/(?= )/)) yield await setTimeout(100, word, { signal });
-}
-
-async function* real(messages: Message[], signal: AbortSignal): AsyncGenerator<string> {
-    const headers = { authorization: `Bearer ${OPENAI_API_KEY}`, "content-type": "application/json" };
-    const body = JSON.stringify({ model: CHAT_MODEL, messages, stream: true });
-    const response = await fetch(`${OPENAI_BASE_URL}/chat/completions`, { method: "POST", headers, body, signal });
-    if (!response.ok || !response.body) throw new Error(`the model answered with status ${response.status}`);
-    for await (const line of createInterface(Readable.from(response.body))) {
-        if (line === "data: [DONE]") return;
-        if (line.startsWith("data:")) yield JSON.parse(line.slice(5)).choices[0]?.delta.content ?? "";
-    }
-    throw new Error("the model's answer broke off");
-}
+export const model = process.env.OPENAI_API_KEY ? openai.chat(process.env.CHAT_MODEL ?? "gpt-5-mini") : scripted;

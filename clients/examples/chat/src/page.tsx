@@ -1,68 +1,54 @@
-// One chat, whose room is named in the page's address.
+// The user's list of chats, and the chat that the page's address names. Each chat is a room in the user's group.
 
-import { connect } from "conclave-client";
-import { RoomProvider, useEntries, useRoom, useStream } from "conclave-client/react";
-import type { ReactNode } from "react";
+import { type Client, type Deletion, connect } from "conclave-client";
+import { RoomProvider, useRooms } from "conclave-client/react";
+import { type ReactNode, useState } from "react";
 import { createRoot } from "react-dom/client";
 
-import { Notes, Uploads } from "./shared.js";
-import { type Turn, answerPath, turnKey } from "./turn.js";
+import { Chat } from "./chat.js";
+import { Shared } from "./shared.js";
 
-function Chat(): ReactNode {
-    const room = useRoom();
-    const turns = [...(useEntries<Turn>("turns/")?.values() ?? [])].reverse();
-    async function ask(form: FormData): Promise<void> {
-        const prompt = String(form.get("prompt"));
-        // The jobs of a group run one after another.
-        const { id } = await room.queue("prompts").submit(prompt, { group: "chat" });
-        await room.state.put(turnKey(id), { job: id, prompt } satisfies Turn);
+function Chats({ client, current }: { client: Client; current: string }): ReactNode {
+    const chats = useRooms(client, { order: "activity", annotations: ["title"] });
+    const [deletion, setDeletion] = useState<Deletion>();
+    function remove(id: string): void {
+        if (id === current) location.hash = "";
+        client.deleteRoom(id).then(setDeletion, alert);
     }
+    const undo = (): unknown => client.trash.restore(deletion!).then(() => setDeletion(undefined), alert);
     return (
-        <main>
-            <section tabIndex={0}>
-                {turns.map((turn) => (
-                    <Exchange key={turn.job} {...turn} />
-                ))}
-            </section>
-            <form action={(form) => void ask(form).catch(alert)}>
-                <input name="prompt" aria-label="Prompt" placeholder="Ask something" autoComplete="off" required />
-                <button>Send</button>
-            </form>
-        </main>
+        <nav>
+            <a href="#">New chat</a>
+            {chats?.map(({ id, annotations: { title } }) => (
+                <div key={id} aria-current={id === current}>
+                    <a href={`#${id.split("/")[1]}`}>{title}</a>
+                    <button aria-label={`Delete ${title}`} onClick={() => remove(id)} children="×" />
+                </div>
+            ))}
+            {deletion && <button onClick={undo}>Undo</button>}
+        </nav>
     );
 }
 
-function Exchange({ job, prompt }: Turn): ReactNode {
-    const room = useRoom();
-    const { text, state, error } = useStream(answerPath(job), { job });
-    const isRunning = state === "waiting" || state === "open";
-    return (
-        <article aria-busy={isRunning}>
-            <p className="prompt">{prompt}</p>
-            <p className="answer">{text}</p>
-            {isRunning && <button onClick={() => room.job(job).cancel().catch(alert)}>Stop</button>}
-            {!isRunning && state !== "complete" && <em>{error || "Stopped"}</em>}
-        </article>
-    );
-}
+const signIn = async (): Promise<Record<"address" | "group" | "token", string>> =>
+    (await fetch("/token", { method: "POST" })).json();
 
-const name = location.hash.slice(1) || `chat-${crypto.randomUUID()}`;
-history.replaceState(null, "", `#${name}`);
-addEventListener("hashchange", () => location.reload());
-const join = async (): Promise<{ address: string; token: string }> =>
-    (await fetch(`/join/${name}`, { method: "POST" })).json();
-
-join().then(({ address }) => {
-    const client = connect({ address, token: async () => (await join()).token });
-    createRoot(document.querySelector("#app")!, { onUncaughtError: (error) => alert(error) }).render(
-        <RoomProvider client={client} name={name}>
-            <Chat />
-            <aside>
-                <h2>Shared notes</h2>
-                <Notes />
-                <h2>Files</h2>
-                <Uploads />
-            </aside>
-        </RoomProvider>,
-    );
+signIn().then(({ address, group }) => {
+    const client = connect({ address, token: async () => (await signIn()).token });
+    const root = createRoot(document.querySelector("#app")!, { onUncaughtError: (error) => alert(error) });
+    function render(): void {
+        if (!location.hash) history.replaceState(null, "", `#${crypto.randomUUID()}`);
+        const id = `${group}/${location.hash.slice(1)}`;
+        root.render(
+            <>
+                <Chats client={client} current={id} />
+                <RoomProvider client={client} name={id} create>
+                    <Chat />
+                    <Shared />
+                </RoomProvider>
+            </>,
+        );
+    }
+    addEventListener("hashchange", render);
+    render();
 }, alert);

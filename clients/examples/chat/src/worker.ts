@@ -1,48 +1,57 @@
-// Answers the prompts of all chats. If a worker dies, another starts its answer anew.
+// Answers in all chats. If a worker dies, another goes on after the last model or tool call that has finished.
 
-import { type Job, type Transaction, connect, signToken } from "conclave-client";
+import { type ToolSet, convertToModelMessages, isStepCount, streamText, toUIMessageStream, tool } from "ai";
+import { ConditionFailed, type Job, connect, signToken } from "conclave-client";
+import { chatHandler, durable } from "conclave-client/ai";
+import { z } from "zod";
 
-import { type Message, model } from "./model.js";
-import { type Turn, answerPath, turnKey } from "./turn.js";
+import { model } from "./model.js";
 
-const SCOPES = ["queues.receive=prompts", "streams", "state", "files.read=uploads/*", "sync=notes"];
-const client = connect({ token: () => signToken("assistant", SCOPES, { rooms: "chat-*" }) });
+const SCOPES = ["queues.receive=chat", "streams", "state", "files.read=uploads/*", "sync=notes"];
 
-async function answer(job: Job<string>, tx: Transaction): Promise<void> {
-    const question: Message = { role: "user", content: job.data };
-    const messages = [await background(job), ...(await history(job)), question];
-    let text = "";
-    await job.room.stream(answerPath(job.id)).write(
-        async (out) => {
-            for await (const piece of model(messages, job.signal)) {
-                text += piece;
-                await out.append(piece);
-            }
+const toolsOf = ({ room, key }: Job<unknown>): ToolSet => ({
+    readNotes: tool({
+        description: "Reads the shared notes, as blocks of Markdown with their ids.",
+        inputSchema: z.object({}),
+        execute: () => room.richText("notes").blocks(),
+    }),
+    readFiles: tool({
+        description: "Reads the start of each uploaded text file.",
+        inputSchema: z.object({}),
+        async execute() {
+            const texts: Record<string, string> = {};
+            for await (const { path, contentType } of room.files.list("uploads/"))
+                if (contentType.startsWith("text/"))
+                    texts[path] = new TextDecoder().decode(await room.files.read(path, { length: 10_000 }));
+            return texts;
         },
-        { job },
-    );
-    // These writes, the end of the stream and the job's acknowledgement are one transaction.
-    tx.state.put(turnKey(job.id), { job: job.id, prompt: job.data } satisfies Turn);
-    tx.state.put(`history/${turnKey(job.id)}`, [question, { role: "assistant", content: text }]);
-}
+    }),
+    editNotes: tool({
+        description: "Appends Markdown to the notes, or puts it in place of the block with the id `replace`.",
+        inputSchema: z.object({ markdown: z.string(), replace: z.string().optional() }),
+        async execute({ markdown, replace }, { toolCallId }) {
+            // A worker can die between this commit and the end of the step. The entry then stops a second edit.
+            const edit = room.commit((tx) => {
+                tx.state.put(`edits/${key}/${toolCallId}`, true, { ifAbsent: true, ttlMs: 86_400_000 });
+                tx.richText("notes").edit(replace ? { replace, markdown } : { markdown });
+            });
+            return edit.then(
+                () => "done",
+                (error) => (error instanceof ConditionFailed ? "done before" : Promise.reject(error)),
+            );
+        },
+    }),
+});
 
-async function history({ room }: Job<string>): Promise<Message[]> {
-    const messages = [];
-    for await (const { value } of room.state.list<Message[]>("history/", { reverse: true, limit: 20 }))
-        messages.unshift(...value);
-    return messages;
-}
+const answer = chatHandler(async ({ job, messages }) => {
+    const { stream } = streamText({
+        ...durable(job, { model, tools: toolsOf(job) }),
+        messages: await convertToModelMessages(messages),
+        toolApproval: { editNotes: "user-approval" },
+        stopWhen: isStepCount(10),
+    });
+    return toUIMessageStream({ stream });
+});
 
-async function background({ room }: Job<string>): Promise<Message> {
-    const notes = await room.document("notes");
-    let content = `Notes: ${notes.doc.getText("text")}`;
-    await notes.close();
-    for await (const { path, contentType } of room.files.list("uploads/")) {
-        const start = contentType.startsWith("text/") ? await room.files.read(path, { length: 20_000 }) : undefined;
-        content += `\nFile ${path}: ${new TextDecoder().decode(start)}`;
-    }
-    return { role: "system", content };
-}
-
-const prompts = client.queue<string>("prompts", { rooms: "chat-*" });
-await prompts.work(answer, { concurrency: 64, leaseMs: 5000, timeoutMs: 300_000 });
+const client = connect({ token: () => signToken("assistant", SCOPES, { rooms: "chat-*" }) });
+await client.queue("chat", { rooms: "chat-*" }).work(answer, { concurrency: 64, leaseMs: 5000, timeoutMs: 300_000 });
