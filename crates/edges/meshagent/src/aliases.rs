@@ -14,7 +14,7 @@ use conclave_auth::free_names::label_of;
 pub use conclave_auth::tether::DISABLED_ANNOTATION;
 use conclave_client::ClientError;
 use conclave_edge::{Actor, Stored, last_path_segment};
-use conclave_proto::v1::{ErrorReason, GetRoomRequest, Room};
+use conclave_proto::v1::{ErrorReason, GetRoomRequest, ListTrashRequest, Room, TrashFilter, TrashKind};
 use serde::{Deserialize, Serialize};
 use tonic::Status;
 
@@ -49,6 +49,17 @@ impl Directory {
     pub async fn find_by_id(&self, id: &str) -> Result<Option<Room>, ClientError> {
         let Some((room, uid)) = split_id(id) else { return Ok(None) };
         self.target(&Alias { room: room.to_owned(), uid: uid.to_owned() }).await
+    }
+
+    /// True if the trash holds a room with the native name in this id. It may be the room with this id.
+    pub async fn may_return(&self, id: &str) -> Result<bool, ClientError> {
+        let Some((room, _)) = split_id(id) else { return Ok(false) };
+        let filter = Some(TrashFilter { kind: TrashKind::Room.into(), ..Default::default() });
+        let request = ListTrashRequest { parent: format!("rooms/{room}"), filter, page_size: 1, ..Default::default() };
+        match Box::pin(self.0.call(request)).await {
+            Err(error) if error.reason == Some(ErrorReason::NotYetAvailable) => Ok(false),
+            listed => listed.map(|page| !page.entries.is_empty() || !page.next_page_token.is_empty()),
+        }
     }
 
     async fn target(&self, alias: &Alias) -> Result<Option<Room>, ClientError> {

@@ -36,7 +36,7 @@ pub fn add_jobs(worker: &mut Worker, containers: &Containers) {
     worker.handle(SWEEP, move |attempt| sweep(swept.clone(), attempt.job));
     let checked = containers.clone();
     worker.handle(CHECK, move |attempt| check(checked.clone(), attempt.job));
-    conclave_records::rooms::send_job_on_deletion(worker, FORGET.name);
+    conclave_records::rooms::send_job_on_erasure(worker, FORGET.name);
     let forgetting = containers.clone();
     worker.handle(FORGET, move |attempt| forget_room(forgetting.clone(), attempt.job));
     let following = Box::pin(join(folders::follow_all(containers.clone()), tidy(containers.clone())));

@@ -4,7 +4,7 @@ use std::future::ready;
 use std::time::Duration;
 
 use conclave_client::ClientError;
-
+use conclave_records::{rooms, trash};
 use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next, Worker};
 
 use crate::directory::Directory;
@@ -18,7 +18,7 @@ pub fn add_jobs(worker: &mut Worker) {
 }
 
 fn removal(event: &Event) -> Option<Dispatch> {
-    (event.kind == "room.deleted").then(|| Dispatch {
+    rooms::is_erased(event).then(|| Dispatch {
         cause: event.id.clone(),
         job: Job::new(KIND.name, &event.project, &event.room, &event.room_uid),
     })
@@ -33,4 +33,9 @@ async fn remove(attempt: Attempt) -> Result<Next, ClientError> {
 /// Frees all addresses of a deleted project.
 pub async fn delete_project(edge: &conclave_edge::Edge, project: &str) -> Result<(), ClientError> {
     Directory::of(edge).clear(project, None).await
+}
+
+/// Keeps the mailboxes of what is in the trash.
+pub fn keeper() -> trash::Kind {
+    trash::Kind::of::<Directory>()
 }

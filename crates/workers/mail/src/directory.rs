@@ -126,4 +126,8 @@ impl Listed for Mailbox {
     fn room(&self) -> (&str, &str) {
         (&self.room, &self.room_uid)
     }
+
+    fn paused(self) -> Self {
+        Mailbox { paused: true, ..self }
+    }
 }

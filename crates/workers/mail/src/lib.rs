@@ -29,7 +29,7 @@ mod repair;
 mod sent;
 
 pub use address::Domains;
-pub use cleanup::{add_jobs, delete_project};
+pub use cleanup::{add_jobs, delete_project, keeper};
 pub use directory::restore;
 pub use relay::Relay;
 pub use service::add_methods;

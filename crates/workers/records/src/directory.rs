@@ -12,6 +12,7 @@ use conclave_proto::v1::{AddToEntryRequest, Entry, ErrorReason, GetEntryRequest,
 use conclave_types::limits::MAX_PAGE_SIZE;
 
 use crate::store::default_if_absent;
+use crate::trash::{Keeper, Owner, Shelf};
 use crate::{ALL_ROOMS, Collection, MAX_PLANS, Result, Versioned, contended, rooms};
 
 /// A record of a [`Directory`]. Its keys and its encoding must survive upgrades.
@@ -31,6 +32,8 @@ pub trait Listed: Clone + Send + Sync {
     fn project(&self) -> &str;
     /// Returns the room's name and uid.
     fn room(&self) -> (&str, &str);
+    #[must_use]
+    fn paused(self) -> Self;
 }
 
 pub struct Directory<T> {
@@ -115,22 +118,31 @@ impl<T: Listed> Directory<T> {
     /// Removes the records of a deleted room, given by name and uid, or else all of the project.
     pub async fn clear(&self, project: &str, room: Option<(&str, &str)>) -> Result<()> {
         let is_meant = |record: &T| record.project() == project && room.is_none_or(|room| room == record.room());
-        let mut page_token = String::new();
+        for listed in self.all(project, room.map_or(ALL_ROOMS, |(name, _)| name)).await? {
+            self.remove(listed.unique_name(), &is_meant).await?;
+        }
+        Ok(())
+    }
+
+    async fn all(&self, project: &str, room: &str) -> Result<Vec<T>> {
+        let (mut all, mut page_token) = (Vec::new(), String::new());
         loop {
-            let (records, next) =
-                self.page(project, room.map_or(ALL_ROOMS, |(name, _)| name), MAX_PAGE_SIZE, page_token).await?;
-            for listed in records {
-                while let Some(stored) = self.get(listed.unique_name()).await? {
-                    if !is_meant(&stored.value) || self.replace(Some(&stored), None).await? {
-                        break;
-                    }
-                }
-            }
+            let (records, next) = self.page(project, room, MAX_PAGE_SIZE, page_token).await?;
+            all.extend(records);
             if next.is_empty() {
-                return Ok(());
+                return Ok(all);
             }
             page_token = next;
         }
+    }
+
+    async fn remove(&self, name: &str, is_meant: &(dyn Fn(&T) -> bool + Sync)) -> Result<()> {
+        while let Some(stored) = self.get(name).await? {
+            if !is_meant(&stored.value) || self.replace(Some(&stored), None).await? {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// False once the record's room or project is deleted.
@@ -161,6 +173,40 @@ impl<T: Listed> Directory<T> {
             transaction.writes.push(add_to_count(new, 1));
         }
         Ok(Box::pin(transaction.commit(&self.room)).await?.is_some())
+    }
+}
+
+impl<T: Listed + 'static> Keeper for Directory<T> {
+    type Record = T;
+    const COLLECTION: &'static Collection = &T::COLLECTION;
+
+    fn owner(record: &T) -> Owner<'_> {
+        let (room, room_uid) = record.room();
+        Owner { room, room_uid, id: record.unique_name() }
+    }
+
+    fn to_bytes(record: &T) -> Vec<u8> {
+        record.to_bytes()
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<T> {
+        T::from_bytes(bytes)
+    }
+
+    async fn list(shelf: &Shelf, room: &str) -> Result<Vec<T>> {
+        Self::of(&shelf.edge).all(&shelf.project, room).await
+    }
+
+    async fn withdraw(shelf: &Shelf, record: &T) -> Result<()> {
+        Self::of(&shelf.edge).remove(record.unique_name(), &|stored| stored.room() == record.room()).await
+    }
+
+    async fn put_back(shelf: &Shelf, record: &T) -> Result<()> {
+        let directory = Self::of(&shelf.edge);
+        match directory.get(record.unique_name()).await? {
+            Some(present) if present.value.room() == record.room() => Ok(()),
+            _ => directory.create(&record.clone().paused(), &|_| true).await,
+        }
     }
 }
 

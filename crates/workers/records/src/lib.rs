@@ -3,7 +3,8 @@
 //!
 //! A record is a message of the API, encoded as protobuf, under its resource [`Name`] in a system room of its project.
 //! Start with [`Store`]; a [`Directory`] holds the records whose names are unique across projects. [`fields`], [`mask`]
-//! and [`etag`] check the parts that many requests share. [`rooms`] and [`links`] follow the life of a room.
+//! and [`etag`] check the parts that many requests share. [`rooms`], [`links`] and [`trash`] follow the life of a
+//! room.
 
 mod directory;
 mod name;
@@ -18,6 +19,7 @@ pub mod mask;
 pub mod requests;
 pub mod restore;
 pub mod rooms;
+pub mod trash;
 
 pub use directory::{Directory, Listed};
 pub use name::{ALL_ROOMS, Collection, Name};

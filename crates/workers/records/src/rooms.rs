@@ -10,6 +10,13 @@ use crate::Result;
 use crate::fields::invalid;
 
 pub const DELETED: &str = "room.deleted";
+pub const RESTORED: &str = "room.restored";
+pub const PURGED: &str = "room.purged";
+
+/// True for the event after which a room cannot come back.
+pub fn is_erased(event: &Event) -> bool {
+    event.kind == PURGED || (event.kind == DELETED && !event.data.contains_key("trash"))
+}
 
 /// Reads the room that has this name now.
 pub async fn get(actor: &Actor, room: &str) -> Result<Room> {
@@ -56,13 +63,13 @@ pub async fn wake(actor: &Actor, room: &str, cause: &str) -> Result<()> {
     }
 }
 
-/// Sends a job of this kind for each deleted room. Its key is `rooms/{room}`, and its payload the room's uid.
-pub fn send_job_on_deletion(worker: &mut Worker, kind: &'static str) {
+/// Sends a job of this kind for each room that is gone for good. Its key is `rooms/{room}`, and its payload the room's uid.
+pub fn send_job_on_erasure(worker: &mut Worker, kind: &'static str) {
     let dispatch = move |event: &Event| Dispatch {
         cause: event.id.clone(),
         job: Job::new(kind, &event.project, &format!("rooms/{}", event.room), &event.room_uid),
     };
     worker.listen(move |_, events| {
-        std::future::ready(Ok(events.iter().filter(|event| event.kind == DELETED).map(dispatch).collect()))
+        std::future::ready(Ok(events.iter().filter(|event| is_erased(event)).map(dispatch).collect()))
     });
 }

@@ -110,6 +110,20 @@ impl<T: Message + Default + Clone + PartialEq> Store<T> {
         Err(contended())
     }
 
+    /// Like [`Self::create`], but succeeds if the name has a record that `is_same` accepts.
+    pub async fn create_once(
+        &self,
+        name: &str,
+        record: &T,
+        transaction: Transaction,
+        is_same: &(dyn Fn(&T) -> bool + Sync),
+    ) -> Result<()> {
+        match self.get(name).await? {
+            Some(present) if is_same(&present.value) => Ok(()),
+            _ => self.create(name, record, transaction).await,
+        }
+    }
+
     /// Changes a record that was read as `current`, and returns the result.
     pub async fn change(&self, name: &str, mut current: Versioned<T>, change: Change<'_, T>) -> Result<T> {
         for _ in 0..MAX_PLANS {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conclave_edge::{Edge, last_path_segment};
-use conclave_records::{Result, rooms};
+use conclave_records::{Result, rooms, trash};
 
 use conclave_worker::{Attempt, JobKind, Next, Worker};
 
@@ -13,7 +13,7 @@ const KIND: JobKind = JobKind { name: "delete-routes", concurrency: 16, timeout:
 
 /// Lets the worker remove the routes of deleted rooms.
 pub fn add_jobs(worker: &mut Worker) {
-    rooms::send_job_on_deletion(worker, KIND.name);
+    rooms::send_job_on_erasure(worker, KIND.name);
     worker.handle(KIND, delete_room);
 }
 
@@ -26,4 +26,9 @@ async fn delete_room(attempt: Attempt) -> Result<Next> {
     let room_uid: String = attempt.job.input()?;
     let room = last_path_segment(&attempt.job.key);
     Directory::of(&attempt.edge).clear(&attempt.job.project, Some((&room, &room_uid))).await.map(|()| Next::Done)
+}
+
+/// Keeps the routes of what is in the trash.
+pub fn keeper() -> trash::Kind {
+    trash::Kind::of::<Directory>()
 }

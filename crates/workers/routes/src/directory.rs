@@ -82,4 +82,9 @@ impl Listed for Record {
     fn room(&self) -> (&str, &str) {
         (&self.route.room, &self.route.room_uid)
     }
+
+    fn paused(mut self) -> Self {
+        self.route.paused = true;
+        self
+    }
 }

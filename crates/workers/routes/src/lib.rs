@@ -14,7 +14,7 @@ mod service;
 
 mod serve;
 
-pub use cleanup::{add_jobs, delete_project};
+pub use cleanup::{add_jobs, delete_project, keeper};
 pub use directory::restore;
 pub use domains::Domains;
 pub use serve::{LOGIN_PATHS, Options, login_service, service};

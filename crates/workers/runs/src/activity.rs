@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use conclave_client::ClientError;
+use conclave_edge::Edge;
 use conclave_proto::v1::ErrorReason;
 use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next};
 
 use crate::plan::{self, Plan};
-use crate::records::RUNS;
+use crate::records::{ACTIVE_PREFIX, RUNS, Run};
 
 pub const KIND: JobKind = JobKind { name: "run-activity", concurrency: 128, timeout: Duration::from_secs(60) };
 /// Number of events that fit one commit, beside the end of one run and the start of the next.
@@ -46,6 +47,27 @@ pub async fn record(Attempt { edge, job, .. }: Attempt) -> Result<Next, ClientEr
     let decide = |plan: &mut Plan| apply(plan, &events, present_uid.as_deref());
     plan::change(&store, &job.key, &decide).await?;
     Ok(Next::Done)
+}
+
+/// Ends the runs that a project had when it was deleted, because their checks ended then. They began up to `until_ms`.
+pub async fn end_interrupted(edge: &Edge, project: &str, until_ms: u64) -> Result<(), ClientError> {
+    let store = edge.project_room(project, RUNS);
+    let mut page_token = String::new();
+    loop {
+        let (runs, next_token) = store.page::<Run>(ACTIVE_PREFIX, 0, page_token).await?;
+        for run in runs.into_iter().map(|(_, run)| run.value).filter(|run| run.start_ms <= until_ms) {
+            let end = |plan: &mut Plan| {
+                if plan.latest.is_active(&run.id) {
+                    plan.end("room_deleted", plan.latest.activity_ms);
+                }
+            };
+            plan::change(&store, &run.room, &end).await?;
+        }
+        if next_token.is_empty() {
+            return Ok(());
+        }
+        page_token = next_token;
+    }
 }
 
 /// Plans the effects of events. `present_uid` belongs to the room that now has their room's name.

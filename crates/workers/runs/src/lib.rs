@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use conclave_worker::Worker;
 
+pub use activity::end_interrupted;
 pub use service::add_methods;
 
 /// Lets the worker start runs, and end each after `quiet_time` without activity.

@@ -17,7 +17,7 @@ mod restore;
 mod run;
 mod watermark;
 
-pub use restore::restore;
+pub use restore::{keeper, restore};
 pub use run::add_jobs;
 pub use service::add_methods;
 pub use timetable::Timetable;

@@ -11,7 +11,7 @@ use conclave_edge::{Edge, Room, Transaction};
 use conclave_proto::v1::schedule_run::State;
 use conclave_proto::v1::{ErrorReason, GetItemRequest, Schedule, ScheduleRun};
 use conclave_records::fields::{ms_of, time_of};
-use conclave_records::{Result, rooms};
+use conclave_records::{Result, rooms, trash};
 use conclave_worker::{Attempt, Job, JobKind, Next, Worker};
 
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::finished;
 use crate::pace::Pace;
 use crate::records::{self, SCHEDULES};
+use crate::restore::Schedules;
 use crate::timetable::{Step, Timetable};
 use crate::watermark::Watermark;
 
@@ -65,7 +66,7 @@ pub fn add_jobs(worker: &mut Worker) {
     worker.handle(RUN, move |attempt| run(attempt, paces.clone()));
     worker.cancel_unless(RUN, |edge, job| Box::pin(is_wanted(edge, job)));
     worker.handle(finished::SWEEP, finished::sweep);
-    rooms::send_job_on_deletion(worker, CLEAN.name);
+    rooms::send_job_on_erasure(worker, CLEAN.name);
     worker.handle(CLEAN, clean);
 }
 
@@ -113,7 +114,10 @@ async fn run(attempt: Attempt, paces: Arc<Paces>) -> Result<Next> {
     }
     let progress = match Box::pin(send(&room, &current.value, job.due_ms, watermark)).await {
         Ok(Some(progress)) => progress,
-        Ok(None) => return records::delete(&store, &job.key, &uid).await.map(|()| Next::Done),
+        Ok(None) => {
+            let gone = &current.value.room_uid;
+            return trash::give_way::<Schedules>(edge, &job.project, &room.name, gone).await.map(|()| Next::Done);
+        }
         Err(error) if error.reason == Some(ErrorReason::QuotaExceeded) => {
             let show = |schedule: &mut Schedule, _: &mut Transaction| {
                 if is_next(schedule, job) {

@@ -4,11 +4,12 @@ use conclave_edge::{ServiceContext, Services, Transaction};
 use conclave_proto::v1::schedule_run::State;
 use conclave_proto::v1::{self, ErrorReason, Schedule, ScheduleRun, ScheduleSettings};
 use conclave_records::fields::{check_queue, check_size, invalid, ms_of, time_of};
-use conclave_records::{MAX_PLANS, Result, contended, etag, mask, put, rooms};
+use conclave_records::{MAX_PLANS, Result, contended, etag, mask, put, rooms, trash};
 use conclave_types::limits::MAX_REQUEST_ID_BYTES;
 use uuid::Uuid;
 
 use crate::records::{self, SCHEDULES, etag_of, with_etag};
+use crate::restore::Schedules;
 use crate::run::{CAUSE, cancel_next_run, set_next_run};
 use crate::timetable::Timetable;
 use crate::watermark::Watermark;
@@ -50,8 +51,9 @@ async fn create(ctx: ServiceContext, request: v1::CreateScheduleRequest) -> Resu
 async fn replace(ctx: &ServiceContext, request: &v1::CreateScheduleRequest) -> Result<Schedule> {
     let store = records::open(&ctx.edge, ctx.project());
     let Some(current) = store.get(&request.name).await? else { return insert(ctx, request).await };
-    if rooms::find(&ctx.actor(), SCHEDULES.parse(&request.name)?.room, &current.value.room_uid).await?.is_none() {
-        records::delete(&store, &request.name, &current.value.uid).await?;
+    let (room, room_uid) = (SCHEDULES.parse(&request.name)?.room, &current.value.room_uid);
+    if rooms::find(&ctx.actor(), room, room_uid).await?.is_none() {
+        trash::give_way::<Schedules>(&ctx.edge, ctx.project(), room, room_uid).await?;
         return insert(ctx, request).await;
     }
     let change = |schedule: &mut Schedule, transaction: &mut Transaction| {

@@ -63,7 +63,7 @@ pub async fn jobs(edge: Edge, events: Arc<[Event]>) -> Result<Vec<Dispatch>> {
     for event in events.iter() {
         let change = match event.kind.as_str() {
             "run.started" | "run.ended" => Change::Run,
-            rooms::DELETED => Change::RoomDeleted { uid: event.room_uid.clone() },
+            _ if rooms::is_erased(event) => Change::RoomDeleted { uid: event.room_uid.clone() },
             _ => continue,
         };
         let dispatch = Dispatch { cause: event.id.clone(), job: change.job(&event.project, &event.room) };
@@ -106,8 +106,8 @@ pub async fn apply(Attempt { edge, job, .. }: Attempt) -> Result<Next> {
     Ok(Next::Done)
 }
 
-/// Deletes the services of a deleted room.
-pub async fn delete_services(room: &RoomServices, room_uid: &str) -> Result<()> {
+/// Deletes the services of a room that is gone for good.
+async fn delete_services(room: &RoomServices, room_uid: &str) -> Result<()> {
     let plan = |service: &Service| (service.room_uid == room_uid).then(Transaction::default);
     for service in room.own().await? {
         room.store.delete(&service.name, &plan).await?;

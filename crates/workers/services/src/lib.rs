@@ -28,6 +28,7 @@ mod secrets;
 
 mod tethers;
 mod tokens;
+mod trash;
 
 use std::sync::Arc;
 
@@ -36,6 +37,7 @@ use conclave_edge::Services;
 use conclave_worker::Worker;
 
 pub use tethers::ClusterTethers;
+pub use trash::keeper;
 
 /// The name in the scope `manage`.
 const SERVICE: &str = "services";

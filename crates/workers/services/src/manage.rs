@@ -10,16 +10,17 @@ use conclave_edge::{ServiceContext, Transaction, refusal};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{self, ErrorReason, Service};
 use conclave_records::fields::{invalid, time_of};
-use conclave_records::{ALL_ROOMS, Result, etag, put, rooms};
+use conclave_records::{ALL_ROOMS, Result, etag, put, rooms, trash};
 use conclave_types::FeatureLevel;
 use uuid::Uuid;
 
-use crate::changes::{Change, delete_services};
+use crate::changes::Change;
 use crate::goal::{self, Unchanged};
 use crate::images::Images;
 use crate::observe::{open_name, open_parent};
 use crate::records::{self, RoomServices, USED, id_of, serves};
 use crate::spec::{Container, Reader, SCHEDULE_ANNOTATION, Spec, check_url};
+use crate::trash::Services;
 use crate::{events, keys, launch, tokens};
 
 /// Maximum number of services of one room, and of the project itself. All start with a run.
@@ -52,7 +53,7 @@ pub async fn create(
     let (others, stale): (Vec<_>, Vec<_>) = room.own().await?.into_iter().partition(|other| serves(other, &room_uid));
     for Service { room_uid, .. } in stale {
         if rooms::find(&room.actor, &room.room, &room_uid).await?.is_none() {
-            Box::pin(delete_services(room, &room_uid)).await?;
+            trash::give_way::<Services>(&ctx.edge, ctx.project(), &room.room, &room_uid).await?;
         }
     }
     if let Some(same) = others.iter().find(|other| other.title == title) {

@@ -12,6 +12,7 @@ mod arrivals;
 mod enqueue;
 mod headers;
 pub mod receive;
+pub mod trash;
 pub mod verify;
 
 use std::time::Duration;
@@ -22,6 +23,7 @@ use conclave_proto::v1::incoming_webhook_settings::Sender;
 use conclave_proto::v1::{self, IncomingWebhook, IncomingWebhookSettings};
 use conclave_records::fields::{check_labels, check_queue, invalid, time_of, unknown_path};
 use conclave_records::restore::Transfer;
+use conclave_records::trash::give_way;
 use conclave_records::{Collection, Name, Result, Store, etag, mask, rooms};
 use conclave_types::FeatureLevel;
 use conclave_types::limits::MAX_SECRETS;
@@ -52,7 +54,7 @@ pub fn add_methods(services: &mut Services) {
 }
 
 pub fn add_jobs(worker: &mut Worker) {
-    rooms::send_job_on_deletion(worker, CLEAN.name);
+    rooms::send_job_on_erasure(worker, CLEAN.name);
     worker.handle(CLEAN, clean);
 }
 
@@ -71,7 +73,9 @@ pub async fn restore(transfer: &mut Transfer) -> Result<()> {
         };
         webhook.settings.get_or_insert_default().paused = true;
         match target.get(&webhook.name).await?.map(|found| found.value) {
-            Some(former) if former.room_uid != to.room_uid => remove(&target, &former, "").await?,
+            Some(former) if former.room_uid != to.room_uid => {
+                give_way::<trash::IncomingWebhooks>(&to.edge, &to.project, &to.room, &former.room_uid).await?;
+            }
             Some(_) => continue,
             None => {}
         }

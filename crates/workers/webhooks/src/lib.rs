@@ -12,6 +12,7 @@ mod secrets;
 mod standard;
 
 use conclave_edge::Services;
+use conclave_records::trash::Kind;
 use conclave_worker::Worker;
 
 pub use incoming::receive::{PATHS, service};
@@ -32,6 +33,11 @@ pub fn add_methods(services: &mut Services) {
 pub fn add_jobs(worker: &mut Worker, options: Options) {
     outgoing::add_jobs(worker, options);
     incoming::add_jobs(worker);
+}
+
+/// Keeps the webhooks of what is in the trash.
+pub fn keepers() -> [Kind; 2] {
+    [Kind::of::<outgoing::trash::Webhooks>(), Kind::of::<incoming::trash::IncomingWebhooks>()]
 }
 
 /// Brings back the webhooks of a restored room or project, with their secrets.

@@ -16,6 +16,7 @@ mod post;
 mod redeliver;
 mod room_call;
 pub mod service;
+pub mod trash;
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -26,6 +27,7 @@ use conclave_edge::history::{History, Log};
 use conclave_edge::{Edge, Transaction};
 use conclave_proto::v1::Webhook;
 use conclave_records::restore::Transfer;
+use conclave_records::trash::give_way;
 use conclave_records::{Collection, Result, Store, etag, rooms};
 use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next, Worker};
 
@@ -63,7 +65,9 @@ pub async fn restore(transfer: &mut Transfer) -> Result<()> {
         };
         webhook.settings.get_or_insert_default().paused = true;
         match target.get(&webhook.name).await?.map(|found| found.value) {
-            Some(former) if former.room_uid != to.room_uid => remove(&target, &former.name, &former.uid, "").await?,
+            Some(former) if former.room_uid != to.room_uid => {
+                give_way::<trash::Webhooks>(&to.edge, &to.project, &to.room, &former.room_uid).await?;
+            }
             Some(_) => continue,
             None => {}
         }
@@ -111,13 +115,18 @@ async fn listen(edge: Edge, batch: Arc<[Event]>) -> Result<Vec<Dispatch>> {
 
 fn jobs(webhook: &Webhook, event: &Event) -> Vec<Job> {
     let mut jobs = Vec::new();
-    if events::is_wanted(webhook, event) {
+    // A room's own webhooks come back paused, and end with its purge.
+    let is_for_project = [rooms::RESTORED, rooms::PURGED].contains(&event.kind.as_str());
+    if events::is_wanted(webhook, event) && (webhook.room_uid.is_empty() || !is_for_project) {
         jobs.push(Input::new(webhook, event.clone(), 0).job());
     }
-    if event.kind == rooms::DELETED && event.room_uid == webhook.room_uid {
-        // The webhook stays until the room's last events have had their retries.
-        let due_ms = event.time_ms + AFTERLIFE.as_millis() as u64;
+    if rooms::is_erased(event) && event.room_uid == webhook.room_uid {
+        // The webhook stays until the room's last events have had their retries, unless it had that time in the trash.
+        let due_ms = if event.kind == rooms::DELETED { event.time_ms + AFTERLIFE.as_millis() as u64 } else { 0 };
         jobs.push(Job::new(CLEAN.name, &event.project, &webhook.name, &webhook.uid).due_at(due_ms));
+        // Until then it may give way to another webhook.
+        let erasure = conclave_records::trash::job(event).filter(|_| due_ms > 0);
+        jobs.extend(erasure.map(|job| Job { key: webhook.name.clone(), ordered: false, due_ms, ..job }));
     }
     jobs
 }

@@ -91,6 +91,19 @@ pub async fn delete_with(room: &Room, uid: &str, etag: &str, record: impl Future
     }
 }
 
+/// Moves a secret between a system room and its shelf in the trash, so that only webhooks in use take places.
+pub async fn transfer(from: &Room, to: &Room, uid: &str) -> Result<()> {
+    let Some(secret) = get(from, uid).await? else { return Ok(()) };
+    match put(to, uid, &secret).await {
+        // The webhook then comes back with the state of [`MISSING`].
+        Err(error) if error.reason == Some(ErrorReason::SecretLimit) => {
+            tracing::info!(project = &*to.actor.project, uid, %error, "secret of a deleted room's webhook was not kept");
+        }
+        stored => stored?,
+    }
+    delete(from, uid).await
+}
+
 pub async fn delete(room: &Room, uid: &str) -> Result<()> {
     Box::pin(room.call(DeleteSecretRequest { name: name(room, uid), ..Default::default() })).await.map(drop)
 }

@@ -33,7 +33,7 @@ impl Directory {
             created => created?.room.unwrap_or_default(),
         };
         if self.is_held(name, self.alias(&home).await?.as_ref()).await? {
-            self.delete(room).await?;
+            self.erase(room).await?;
             return Err(taken(name));
         }
         Ok(room)
@@ -56,26 +56,39 @@ impl Directory {
         Ok(updated)
     }
 
-    /// Deletes a room, unless it has changed since it was read.
+    /// Deletes a room, unless it has changed since it was read. Its alias stays, and counts again if the room returns
+    /// from the trash before another room claims the name.
     pub async fn delete(&self, room: Room) -> Result<(), ClientError> {
         let alias = self.alias_to_release(&room).await?;
-        Box::pin(self.0.call(DeleteRoomRequest { name: room.name, etag: room.etag, ..Default::default() })).await?;
-        Box::pin(self.give_up(alias)).await
+        let request = DeleteRoomRequest { name: room.name, etag: room.etag, ..Default::default() };
+        let is_final = Box::pin(self.0.call(request)).await?.trash_id.is_empty();
+        match alias {
+            Some((home, _)) if !is_final => Box::pin(self.end_tokens(&home)).await,
+            alias => Box::pin(self.give_up(alias)).await,
+        }
     }
 
-    /// Frees the name that a room had through an alias, and ends the name's tokens, which must not open its next room.
+    /// Deletes a room that this edge has just created, and that is not worth a place in the trash.
+    async fn erase(&self, Room { name, etag, .. }: Room) -> Result<(), ClientError> {
+        Box::pin(self.0.call(DeleteRoomRequest { name, etag, purge: true, ..Default::default() })).await.map(drop)
+    }
+
+    /// Frees the name that a room had through an alias.
     async fn give_up(&self, alias: Option<(String, u64)>) -> Result<(), ClientError> {
         let Some((home, revision)) = alias else { return Ok(()) };
+        self.end_tokens(&home).await?;
+        self.release(&home, revision).await;
+        Ok(())
+    }
+
+    /// Ends the tokens for a name, which must not open its next room.
+    async fn end_tokens(&self, home: &str) -> Result<(), ClientError> {
         // Tokens end with the deletion of the room that they name, which is the home.
         let request = CreateRoomRequest { name: format!("rooms/{home}"), ..Default::default() };
         match Box::pin(self.0.call(request)).await {
-            Ok(created) => {
-                let Room { name, etag, .. } = created.room.unwrap_or_default();
-                Box::pin(self.0.call(DeleteRoomRequest { name, etag, ..Default::default() })).await?;
-            }
+            Ok(created) => self.erase(created.room.unwrap_or_default()).await?,
             Err(error) => tracing::warn!(%error, room = home, "the tokens for a room's former name were not ended"),
         }
-        self.release(&home, revision).await;
         Ok(())
     }
 

@@ -91,7 +91,7 @@ async fn count_by(request: &Request, field: &str, plural: &str) -> Result<Value>
     Ok(json!({plural: counts.skip(offset).take(size).collect::<Value>()}))
 }
 
-/// Returns at least the first `wanted` grants. Deletes those of deleted rooms that it meets.
+/// Returns at least the first `wanted` grants. Deletes those of erased rooms that it meets.
 async fn read(request: &Request, prefix: &str, wanted: usize) -> Result<Vec<Value>> {
     let (records, directory) = (request.records(), request.directory());
     let (mut found, mut token) = (Vec::new(), String::new());
@@ -103,6 +103,7 @@ async fn read(request: &Request, prefix: &str, wanted: usize) -> Result<Vec<Valu
             for ((_, grant), room) in batch.iter().zip(try_join_all(reads).await?) {
                 match room {
                     Some(room) => found.push(describe(&grant.value, &rooms::describe(room))),
+                    None if Box::pin(directory.may_return(&grant.value.room_id)).await? => {}
                     None => grant.value.delete(&records).await?,
                 }
             }

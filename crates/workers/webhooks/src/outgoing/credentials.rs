@@ -96,6 +96,11 @@ pub async fn restore(from: (&Room, &Webhook), to: (&Room, &Webhook)) -> Result<(
     secrets::put(to.0, &authorization_name(&to.1.uid), &saved.unwrap_or_default()).await
 }
 
+/// Returns the names of all secrets that a webhook can have.
+pub fn names(uid: &str) -> [String; 3] {
+    [uid.into(), previous_name(uid), authorization_name(uid)]
+}
+
 pub async fn delete(room: &Room, uid: &str) -> Result<()> {
     secrets::delete(room, &previous_name(uid)).await?;
     secrets::delete(room, &authorization_name(uid)).await

@@ -10,10 +10,12 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::meshagent;
 
-pub const TYPES: [&str; 10] = [
+pub const TYPES: [&str; 12] = [
     "room.created",
     "room.updated",
     "room.deleted",
+    "room.restored",
+    "room.purged",
     "run.started",
     "run.ended",
     "participant.joined",

@@ -5,11 +5,13 @@ use conclave_proto::status::ApiError;
 
 use conclave_proto::v1::{self, ErrorReason, Webhook, WebhookDelivery, WebhookSettings};
 use conclave_records::fields::{check_labels, check_size, invalid, time_of, unknown_path};
+use conclave_records::trash::give_way;
 use conclave_records::{ALL_ROOMS, Result, Versioned, etag, mask, rooms};
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
 use super::post::{MAX_URL_BYTES, check_url};
+use super::trash::Webhooks;
 use super::{
     WEBHOOKS, credentials, deliveries_prefix, etag_of, events, makers, open, redeliver, remove, room_call, with_etag,
 };
@@ -63,7 +65,7 @@ async fn create(ctx: ServiceContext, request: v1::CreateWebhookRequest) -> Resul
         && former.room_uid != webhook.room_uid
         && rooms::find(&ctx.actor(), room, &former.room_uid).await?.is_none()
     {
-        remove(&store, &former.name, &former.uid, "").await?;
+        give_way::<Webhooks>(&ctx.edge, ctx.project(), room, &former.room_uid).await?;
     }
     store.create(&webhook.name, &webhook, Transaction::default()).await?;
     credentials::store(&store.room, &webhook, &secret, webhook.sends_authorization.then_some(&request.authorization))
