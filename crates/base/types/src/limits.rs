@@ -197,6 +197,8 @@ pub const INVITE_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=366 * 24 * 60
 pub const MAX_ROOM_KEY_LOOKUPS: usize = 512;
 /// Maximum number of projects in a cluster.
 pub const MAX_PROJECTS: usize = 10_000;
+/// Number of projects in the trash above which the oldest are erased. Every node keeps their credentials in memory.
+pub const MAX_DELETED_PROJECTS: usize = 1_000;
 /// Maximum number of API keys per project, not counting keys that were revoked or have expired.
 pub const MAX_API_KEYS: usize = 100;
 /// Maximum encoded size of one project's revocations, which every node keeps in memory. It is enough for a million names

@@ -8,6 +8,10 @@ pub const ROOM_PREFIX: &str = "_system-";
 pub const CLUSTER_PROJECT: &str = "system";
 /// The only participant that reaches a project while it is being deleted, and only then.
 pub const DELETION_PARTICIPANT: &str = "conclave-deletion";
+/// The only participant that reaches a project on its way to the trash or back, and only then.
+pub const PROJECT_TRASH_PARTICIPANT: &str = "conclave-project-trash";
+/// Start of the id of a project's deletion. The rooms of a deleted project belong to a project with that id.
+pub const DELETION_ID_PREFIX: &str = "deleted-";
 /// Each value that is put under this key in a system room also becomes an event in the shard's outbox.
 pub const SUBMISSION_KEY: &str = "$outbox";
 /// Type of the outbox event for a value under [`SUBMISSION_KEY`].
@@ -36,6 +40,14 @@ pub const MAX_OUTBOX_EVENTS: u64 = 1_000_000;
 pub const MAX_ROOM_OUTBOX_EVENTS: u64 = 200_000;
 /// Maximum number of events that a worker gets at once.
 pub const MAX_OUTBOX_BATCH: usize = 512;
+
+impl crate::ProjectId {
+    /// True for [`DELETION_ID_PREFIX`] followed by 32 hexadecimal digits.
+    pub fn is_deletion_id(&self) -> bool {
+        let digits = self.as_str().strip_prefix(DELETION_ID_PREFIX);
+        digits.is_some_and(|digits| digits.len() == 32 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
+    }
+}
 
 impl RoomName {
     pub fn is_system(&self) -> bool {

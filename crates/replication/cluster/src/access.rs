@@ -2,10 +2,12 @@
 //! identity providers. It holds no secret.
 
 mod change;
+mod deletions;
 mod difference;
 pub(crate) mod generations;
 mod later;
 mod revocations;
+mod settings;
 mod shared_space;
 #[cfg(test)]
 mod tests;
@@ -21,7 +23,9 @@ use conclave_types::{FeatureLevel, ProjectId, QueueName, Timestamp};
 use crate::table::{TableError, wire::project};
 pub(crate) use change::apply;
 pub use change::{AccessRefusal, ChangeAccess};
+pub use deletions::Deletion;
 pub use revocations::{Revocation, Revocations};
+pub use settings::TrashSettings;
 
 /// The level from which each project's access is stored by itself, and has limits of its own.
 pub(crate) const SEPARATE_ACCESS_LEVEL: FeatureLevel = FeatureLevel(5);
@@ -38,7 +42,8 @@ pub fn cluster_project() -> ProjectId {
     conclave_types::system::CLUSTER_PROJECT.parse().expect("a valid name")
 }
 
-/// The credentials, quotas and settings of pools of all projects. A project without any has no entry.
+/// The credentials, quotas and settings of all projects. A project without any has no entry. A project in the trash has
+/// its entry under the id of its [`Deletion`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Access {
     projects: BTreeMap<ProjectId, Arc<ProjectAccess>>,
@@ -63,7 +68,12 @@ pub struct ProjectAccess {
     pub quotas: BTreeMap<String, Quota>,
     /// Settings of pools by their resource names. Each has at least one setting.
     pub pools: BTreeMap<String, PoolSettings>,
-    /// True while workers remove the project's data. The project then accepts no credential.
+    /// True if the project cannot be deleted.
+    pub locked: bool,
+    pub trash: TrashSettings,
+    /// Set in the entry of a project in the trash.
+    pub deletion: Option<Deletion>,
+    /// True while workers move or remove the project's data. The project then accepts no credential.
     pub deleting: bool,
     /// Start of the project's present life; 0 if that was before feature level 4.
     pub created: Timestamp,
@@ -120,7 +130,7 @@ impl Access {
     fn new(mut projects: BTreeMap<ProjectId, Arc<ProjectAccess>>) -> Access {
         projects.retain(|_, access| !access.is_empty());
         let (mut key_owners, mut provider_owners) = (BTreeMap::new(), BTreeMap::new());
-        for (project, access) in &projects {
+        for (project, access) in projects.iter().filter(|(_, access)| access.deletion.is_none()) {
             key_owners.extend(access.keys.keys().map(|kid| (kid.clone(), project.clone())));
             for (id, provider) in &access.providers {
                 let tokens = (provider.issuer.clone(), provider.audience.clone());
@@ -173,9 +183,21 @@ impl ProjectAccess {
 
     /// True if all but the revocations is equal.
     fn has_settings_of(&self, other: &ProjectAccess) -> bool {
-        let ProjectAccess { keys, revocations: _, providers, quotas, pools, deleting, created } = self;
+        let ProjectAccess {
+            keys,
+            revocations: _,
+            providers,
+            quotas,
+            pools,
+            locked,
+            trash,
+            deletion,
+            deleting,
+            created,
+        } = self;
         (keys, providers, quotas, pools, deleting, created)
             == (&other.keys, &other.providers, &other.quotas, &other.pools, &other.deleting, &other.created)
+            && (locked, trash, deletion) == (&other.locked, &other.trash, &other.deletion)
     }
 
     fn settings_to_wire(&self, project: &ProjectId) -> wire::ProjectAccess {
@@ -188,6 +210,10 @@ impl ProjectAccess {
             providers: self.providers.iter().map(provider).collect(),
             quotas: self.quotas.values().cloned().collect(),
             pools: self.pools.values().cloned().collect(),
+            locked: self.locked,
+            trash_period_ms: self.trash.chosen_period_ms,
+            trash_max_bytes: self.trash.max_bytes,
+            deletion: self.deletion.as_ref().map(Deletion::to_wire),
             deleting: self.deleting,
             created_ms: self.created.0,
             ..Access::empty_settings(project.as_str())
@@ -233,6 +259,9 @@ impl ProjectAccess {
             providers: access.providers.into_iter().map(provider).collect(),
             quotas: access.quotas.into_iter().map(|quota| (quota.subject.clone(), quota)).collect(),
             pools: access.pools.into_iter().map(|pool| (pool.name.clone(), pool)).collect(),
+            locked: access.locked,
+            trash: TrashSettings { chosen_period_ms: access.trash_period_ms, max_bytes: access.trash_max_bytes },
+            deletion: access.deletion.map(Deletion::from_wire).transpose()?,
             deleting: access.deleting,
             created: Timestamp(access.created_ms),
         })

@@ -2,6 +2,7 @@
 //! table.
 
 mod api_keys;
+mod deletions;
 mod made;
 mod pools;
 mod projects;
@@ -9,13 +10,14 @@ mod providers;
 mod quotas;
 mod revocations;
 mod rooms;
+mod settings;
 mod tokens;
 
 use conclave_auth::{AccessibleRooms, NEVER, RootKey};
 use conclave_cluster::access::{AccessRefusal, ChangeAccess};
 use conclave_cluster::{Applied, ClusterTable, ClusterToken, MetaCommand, MetaRefusal};
 use conclave_proto::internal::v1::change_access::Change;
-use conclave_proto::methods::{Call, Method, Scope};
+use conclave_proto::methods::{Call, Kind, Method, Scope};
 use conclave_proto::status::ApiError;
 use conclave_proto::time::{ms_of_duration, timestamp};
 use conclave_proto::v1::ErrorReason;
@@ -49,12 +51,17 @@ pub struct Plan {
 /// The methods by which services get their own keys, and private sites find their providers.
 const SYSTEM_METHODS: [&str; 3] = ["CreateApiKey", "RevokeApiKey", "ListIdentityProviders"];
 
+/// The methods by which workers move deleted projects.
+const TRASH_METHODS: [&str; 2] = ["ListDeletedProjects", "AdvanceDeletedProject"];
+
 /// Checks a call of a `ProjectService` method, and returns the command to commit, if any, and the response to send.
 /// `request` is the encoded request message.
 pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, ApiError> {
     match method.scope {
         Scope::None => {}
         _ if ctx.caller.is_deletion() && method.name == "DeleteProject" => {}
+        _ if ctx.caller.is_system() && TRASH_METHODS.contains(&method.name) => {}
+        Scope::System if method.kind == Kind::Project => return Err(ApiError::scope_missing("system")),
         Scope::Project if ctx.caller.manages_project() => {}
         Scope::Project if ctx.caller.is_system() && SYSTEM_METHODS.contains(&method.name) => {}
         // Workers apply the quota of containers.
@@ -66,8 +73,14 @@ pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, 
     let call = Asked { ctx, method, request };
     call.to(projects::get_caller)
         .or_else(|| call.to(projects::create))
-        .or_else(|| call.to(projects::delete))
+        .or_else(|| call.to(projects::get))
         .or_else(|| call.to(projects::list))
+        .or_else(|| call.to(settings::update))
+        .or_else(|| call.to(deletions::delete))
+        .or_else(|| call.to(deletions::list))
+        .or_else(|| call.to(deletions::restore))
+        .or_else(|| call.to(deletions::purge))
+        .or_else(|| call.to(deletions::advance))
         .or_else(|| call.to(api_keys::create))
         .or_else(|| call.to(api_keys::list))
         .or_else(|| call.to(api_keys::rotate))
@@ -177,6 +190,11 @@ fn api_error_from_refusal(refusal: MetaRefusal) -> ApiError {
             "identity_provider.audience",
             "must differ from the audience of every other provider with this issuer",
         ),
+        MetaRefusal::Access(AccessRefusal::Locked(_)) => ApiError::new(ErrorReason::DeletionLocked, message),
+        MetaRefusal::Access(AccessRefusal::NotInTrash(_)) => ApiError::new(ErrorReason::TrashEntryNotFound, message),
+        MetaRefusal::Access(
+            AccessRefusal::NameTaken(_) | AccessRefusal::Restoring(_) | AccessRefusal::ProviderTakenSinceDeletion,
+        ) => ApiError::new(ErrorReason::ConditionFailed, message),
         MetaRefusal::Access(AccessRefusal::Full { what, limit }) => full(what, limit),
         _ => ApiError::internal("a change of credentials"),
     }
@@ -184,6 +202,7 @@ fn api_error_from_refusal(refusal: MetaRefusal) -> ApiError {
 
 fn full(what: &str, limit: usize) -> ApiError {
     let remedy = match what {
+        "projects" => "delete a project",
         _ if what.contains("quotas") => "remove some, or use the subjects rooms/* and participants/*",
         _ if what.contains("pools") => "reset the settings of pools that are no longer used",
         _ => "remove some, or revoke a key instead of its tokens",

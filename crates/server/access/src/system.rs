@@ -5,7 +5,8 @@ use conclave_cluster::ClusterTable;
 use conclave_proto::methods::{Call, Method};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ReceiveOutboxEventsRequest;
-use conclave_types::system::{CLUSTER_PROJECT, DELETION_PARTICIPANT};
+use conclave_types::ProjectId;
+use conclave_types::system::{CLUSTER_PROJECT, DELETION_PARTICIPANT, PROJECT_TRASH_PARTICIPANT};
 
 use crate::manage::parse_name_field;
 use crate::signing_keys::{check_project_exists, is_console_key};
@@ -38,10 +39,9 @@ impl Identity {
             makers: Vec::new(),
             issued_for: None,
         };
-        let is_deletion = participant == DELETION_PARTICIPANT;
-        if project != CLUSTER_PROJECT && !(is_deletion && table.access.of(&claims.project).deleting) {
+        if project != CLUSTER_PROJECT && only_participant(table, &claims.project) != Some(participant) {
             check_project_exists(table, &claims.project)?;
-            if is_deletion {
+            if [DELETION_PARTICIPANT, PROJECT_TRASH_PARTICIPANT].contains(&participant) {
                 let reason = conclave_proto::v1::ErrorReason::ConditionFailed;
                 return Err(ApiError::new(reason, "the project is not being deleted"));
             }
@@ -64,4 +64,11 @@ impl Identity {
             _ => Rank::Participant,
         }
     }
+}
+
+/// Returns the worker that alone reaches a project while its data is moved or removed.
+fn only_participant(table: &ClusterTable, project: &ProjectId) -> Option<&'static str> {
+    let worker =
+        || if table.access.moving(project).is_some() { PROJECT_TRASH_PARTICIPANT } else { DELETION_PARTICIPANT };
+    table.access.of(project).deleting.then(worker)
 }

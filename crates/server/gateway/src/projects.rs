@@ -50,7 +50,7 @@ pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, req
         }
         wait_until_visible(authority, &table, command, outcome).await?;
         if let MetaCommand::ChangeAccess(change) = command
-            && method.name == "DeleteProject"
+            && ["DeleteProject", "RestoreProject", "PurgeProject"].contains(&method.name)
             && caller.is_operator()
         {
             // The caller repeats the call if no job was sent.

@@ -1,13 +1,18 @@
-//! Removes the data of a deleted project, and then the project.
+//! Removes the data of a deleted project, and then the project. From feature level 5 on, projects go to the [`trash`]
+//! instead.
 //!
 //! From the start of the deletion, gateways admit only the edge [`EDGE`] to the project, so nothing adds data. They
 //! admit that edge to no other project, so a late job cannot harm a new project with the same name.
+
+mod erasures;
+pub mod trash;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_client::Client;
-use conclave_edge::{Edge, ServiceContext, Transaction};
+use conclave_edge::{Edge, Room, ServiceContext, Transaction};
+use conclave_proto::methods::Call;
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_records::Result;
 use conclave_worker::{Attempt, Job, JobKind, Next, Worker};
@@ -34,10 +39,27 @@ pub fn add_jobs(worker: &mut Worker, edge: Edge, cleanup: Arc<Cleanup>) {
 
 /// The second half of `DeleteProject`, which a gateway calls after it has marked the project.
 pub(crate) async fn send_job(ctx: ServiceContext, _: v1::DeleteProjectRequest) -> Result<v1::DeleteProjectResponse> {
-    let mut transaction = Transaction::default();
-    transaction.send_job(Job::new(KIND.name, ctx.project(), ctx.project(), &()).due_at(ctx.edge.now_ms() + SETTLE_MS));
-    Box::pin(transaction.commit(&ctx.edge.cluster_room("deletions"))).await?;
-    Ok(v1::DeleteProjectResponse {})
+    if ctx.feature_level >= v1::RestoreProjectRequest::METHOD.feature_level {
+        trash::send_job(&ctx, None).await?;
+    } else {
+        let mut transaction = Transaction::default();
+        transaction.send_job(job(&ctx.edge, ctx.project()));
+        Box::pin(transaction.commit(&deletions_room(&ctx.edge))).await?;
+    }
+    Ok(v1::DeleteProjectResponse::default())
+}
+
+/// Returns the job for a deletion that began before the cluster had a trash.
+async fn job_without_trash(edge: &Edge, project: &str) -> Option<Job> {
+    scan(&system_client(edge, project).ok()?, 0).await.ok().map(|_| job(edge, project))
+}
+
+fn job(edge: &Edge, project: &str) -> Job {
+    Job::new(KIND.name, project, project, &()).due_at(edge.now_ms() + SETTLE_MS)
+}
+
+fn deletions_room(edge: &Edge) -> Room {
+    edge.cluster_room("deletions")
 }
 
 async fn run(attempt: Attempt, edge: Edge, cleanup: Arc<Cleanup>) -> Result<Next> {

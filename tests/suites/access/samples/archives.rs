@@ -33,6 +33,7 @@ pub(super) fn records(room: &str) -> Vec<Sample> {
         sample(request!(ScanProjectRoomsRequest { parent: "shards/0" })),
         sample(request!(GetRoomLifeRequest { name: room })),
         sample(request!(ResumeRoomLifeRequest { name: room })),
+        sample(request!(MoveProjectRoomsRequest { parent: "shards/0" })),
         sample(request!(ForgetRoomLivesRequest { parent: "shards/0" })),
     ]
 }

@@ -8,6 +8,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 use conclave_types::{ParticipantName, ProjectId, RoomName};
 
+use super::usage::{Limit, size};
 use super::{ClientFlags, OperatorFlags, SecretText, duration};
 
 pub(super) const CREDENTIAL_HELP: &str =
@@ -47,19 +48,81 @@ pub enum ProjectsCommand {
         /// Name of the project: 1 to 63 characters of a-z, 0-9 and hyphen
         name: ProjectId,
     },
-    /// Delete a project with all its rooms, keys and other data; this cannot be undone
+    /// Move a project to the trash, with all its rooms, keys and other data
     Delete {
         /// Name of the project
         name: ProjectId,
         /// Confirm the deletion
         #[arg(long, required = true)]
         yes: bool,
-        /// Return at once, while workers remove the data
+        /// Erase the project for good, instead of keeping it in the trash
+        #[arg(long)]
+        purge: bool,
+        /// Return at once, while workers move the data
         #[arg(long)]
         no_wait: bool,
     },
+    /// Bring a deleted project back; its schedules, webhooks, routes, mailboxes and services are paused
+    Restore {
+        /// Name of the project, which no other project may have now
+        name: ProjectId,
+        /// Id from `projects list --deleted` [default: the last deletion of this name]
+        #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+        id: Option<String>,
+        /// Let the project's API keys and identity providers work again
+        #[arg(long)]
+        with_keys: bool,
+        /// Return at once, while workers move the data
+        #[arg(long)]
+        no_wait: bool,
+    },
+    /// Erase deleted projects for good; a project that has the name now is not affected
+    Purge {
+        /// Name that the projects had
+        name: ProjectId,
+        /// Id from `projects list --deleted` [default: all deletions of this name]
+        #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+        id: Option<String>,
+        /// Confirm the purge
+        #[arg(long, required = true)]
+        yes: bool,
+        /// Return at once, while workers erase the data
+        #[arg(long)]
+        no_wait: bool,
+    },
+    /// Refuse every deletion of a project, until it is unlocked
+    Lock {
+        /// Name of the project
+        name: ProjectId,
+    },
+    /// Allow the deletion of a project again
+    Unlock {
+        /// Name of the project
+        name: ProjectId,
+    },
+    /// Show a project with its lock and the settings of its trash; the project's own API key is enough
+    Get {
+        /// Name of the project
+        name: ProjectId,
+    },
+    /// Change the settings of a project's trash
+    #[command(group = clap::ArgGroup::new("settings").required(true).multiple(true))]
+    Update {
+        /// Name of the project
+        name: ProjectId,
+        /// Time for which later deletions can be undone, from 0s to 366d; the project's own API key is enough
+        #[arg(long, value_name = "DURATION", group = "settings", value_parser = duration::parse)]
+        trash_period: Option<Duration>,
+        /// Size above which the oldest entries are erased, such as 50GiB, or `none` for the default
+        #[arg(long, value_name = "SIZE", group = "settings", value_parser = size)]
+        trash_max_bytes: Option<Limit>,
+    },
     /// List all projects
-    List,
+    List {
+        /// List the projects in the trash instead
+        #[arg(long)]
+        deleted: bool,
+    },
 }
 
 #[derive(Debug, Clone, Subcommand)]

@@ -125,7 +125,7 @@ fn count(text: &str) -> Result<Limit, &'static str> {
     (text != "none").then(|| text.parse()).transpose().map(Limit).map_err(|_| "must be a whole number or `none`")
 }
 
-fn size(text: &str) -> Result<Limit, &'static str> {
+pub(super) fn size(text: &str) -> Result<Limit, &'static str> {
     if text == "none" {
         return Ok(Limit(None));
     }

@@ -14,8 +14,8 @@ use conclave_types::{FeatureLevel, ProjectId, Timestamp};
 
 use super::{
     Access, PROJECT_QUOTA, ProjectAccess, Revocation, SEPARATE_ACCESS_LEVEL, STARTING_QUOTA, STARTING_QUOTA_LEVEL,
-    cluster_project, is_key_of_request, is_revoked_or_expired, revocation_in_room, revoked_token_from_wire,
-    shared_space,
+    cluster_project, deletions, is_key_of_request, is_revoked_or_expired, revocation_in_room, revoked_token_from_wire,
+    settings, shared_space,
 };
 use crate::apply::MetaRefusal;
 use crate::table::{ClusterTable, KeyId, TableError, wire::project};
@@ -53,6 +53,16 @@ pub enum AccessRefusal {
     UnknownKey(String),
     #[error("another identity provider already has this issuer and audience")]
     ProviderTaken,
+    #[error("project {0} is locked against deletion: unlock it with `conclave projects unlock {0}`")]
+    Locked(ProjectId),
+    #[error("the trash has no such project {0}, or its period has ended: see `conclave projects list --deleted`")]
+    NotInTrash(ProjectId),
+    #[error("another project is called {0} now: delete it first, and then restore this one by its id")]
+    NameTaken(ProjectId),
+    #[error("project {0} is being restored: wait until `conclave projects list` no longer shows that")]
+    Restoring(ProjectId),
+    #[error("another project has taken the issuer and audience of an identity provider: restore without the keys")]
+    ProviderTakenSinceDeletion,
     #[error("the limit of {limit} {what} is reached")]
     Full { what: &'static str, limit: usize },
 }
@@ -77,6 +87,12 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
     if is_of_level_4 && table.feature_level < FeatureLevel(4) {
         return Err(TableError::new("feature_level", "must be at least 4 for this change").into());
     }
+    if matches!(change, Change::Deletion(_) | Change::Settings(_)) && table.feature_level < SEPARATE_ACCESS_LEVEL {
+        return Err(TableError::new("feature_level", "must be at least 5 for this change").into());
+    }
+    if let Change::Deletion(change) = change {
+        return deletions::apply(table, project, *now, change);
+    }
     if matches!(change, Change::CreateProject(_)) && !table.projects.insert(project.clone()) {
         return Ok(());
     }
@@ -88,6 +104,9 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         Change::BeginDeletion(_) if table.feature_level < FeatureLevel(3) => {
             return Err(TableError::new("feature_level", "must be at least 3 to delete a project").into());
         }
+        // Only a gateway with an old table asks for a final deletion that the trash or a lock would prevent.
+        Change::BeginDeletion(_) if access.locked => return Err(AccessRefusal::Locked(project.clone()).into()),
+        Change::BeginDeletion(_) | Change::FinishDeletion(_) if table.access.moving(project).is_some() => {}
         Change::BeginDeletion(_) => {
             table.token_keys.retain(|_, key| key.project != *project);
             access = ProjectAccess { deleting: true, ..ProjectAccess::default() };
@@ -143,6 +162,8 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
             change_maker(&mut access, maker, *now);
         }
         Change::Pool(pool) => change_pool(&mut access, pool),
+        Change::Settings(change) => settings::apply(&mut access, change),
+        Change::Deletion(_) => unreachable!("handled above"),
         Change::PutProvider(provider) => put_provider(&table.access, &mut access, project, provider)?,
         Change::DeleteProvider(id) => drop(access.providers.remove(id)),
         Change::PutQuota(_) | Change::DeleteQuota(_) if table.feature_level < FeatureLevel(3) => {

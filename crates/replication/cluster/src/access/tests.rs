@@ -1,5 +1,6 @@
 //! Tests the changes of a project's credentials.
 
+mod deletions;
 mod separate;
 
 use conclave_proto::internal::v1::change_access::Change;

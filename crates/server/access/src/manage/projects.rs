@@ -2,14 +2,16 @@
 
 use conclave_auth::AccessibleRooms;
 use conclave_auth::api_key::project_uuid;
-use conclave_cluster::MetaCommand;
+use conclave_cluster::access::AccessRefusal;
+use conclave_cluster::{ClusterTable, MetaCommand};
 use conclave_proto::status::ApiError;
+use conclave_proto::time::duration_of_ms;
 use conclave_proto::v1::{self, CredentialKind};
 use conclave_types::limits::MAX_PROJECTS;
 use conclave_types::{FeatureLevel, ProjectId};
 use prost::Message;
 
-use super::{Context, Plan, expire_time, full, parse_project_name};
+use super::{Context, Plan, api_error_from_refusal, expire_time, full, parse_project_name};
 use crate::Credential;
 use crate::signing_keys::{is_console_key, is_operator_signing_key};
 
@@ -18,11 +20,17 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateProjectRequest) -> Re
     if ctx.table.projects.len() >= MAX_PROJECTS && !ctx.table.projects.contains(&project) {
         return Err(full("projects", MAX_PROJECTS));
     }
+    if project.is_deletion_id() {
+        return Err(ApiError::field_invalid("name", "must not have the form of a deletion's id: choose another"));
+    }
+    if ctx.table.access.is_restoring(&project) {
+        return Err(api_error_from_refusal(AccessRefusal::Restoring(project).into()));
+    }
     if ctx.table.access.of(&project).deleting {
         let message = format!("project {project} is being deleted: wait until it has left the list of projects");
         return Err(ApiError::new(v1::ErrorReason::ConditionFailed, message));
     }
-    let response = |existed| v1::CreateProjectResponse { project: Some(describe(ctx, &project)), existed };
+    let response = |existed| v1::CreateProjectResponse { project: Some(describe(ctx.table, &project)), existed };
     let command = match ctx.table.feature_level >= FeatureLevel(4) {
         true => ctx.change(&project, super::Change::CreateProject(true))?.0,
         false => Some(MetaCommand::CreateProject { project: project.clone() }),
@@ -32,23 +40,13 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateProjectRequest) -> Re
 }
 
 pub(super) fn list(ctx: &Context<'_>, _: v1::ListProjectsRequest) -> Result<Plan, ApiError> {
-    let projects = ctx.table.projects.iter().map(|project| describe(ctx, project)).collect();
+    let projects = ctx.table.projects.iter().map(|project| describe(ctx.table, project)).collect();
     Ok(Plan::new(None, v1::ListProjectsResponse { projects }))
 }
 
-/// An operator begins a deletion, and the worker that has removed the data finishes it.
-pub(super) fn delete(ctx: &Context<'_>, request: v1::DeleteProjectRequest) -> Result<Plan, ApiError> {
-    let project = parse_project_name("name", &request.name)?;
-    if project.as_str() == conclave_types::system::CLUSTER_PROJECT {
-        return Err(ApiError::field_invalid("name", "must not be the project that holds the cluster's own rooms"));
-    }
-    if !matches!(ctx.caller.credential, Credential::OperatorToken | Credential::Edge)
-        && ctx.caller.claims.project == project
-    {
-        return Err(ApiError::field_invalid("name", "must not be the project of the key: use the cluster token"));
-    }
-    let change = if ctx.caller.is_deletion() { super::Change::FinishDeletion } else { super::Change::BeginDeletion };
-    Ok(Plan::new(ctx.change(&project, change(true))?.0, v1::DeleteProjectResponse {}))
+pub(super) fn get(ctx: &Context<'_>, request: v1::GetProjectRequest) -> Result<Plan, ApiError> {
+    let project = ctx.manageable(parse_project_name("name", &request.name)?)?;
+    Ok(Plan::new(None, v1::GetProjectResponse { project: Some(describe(ctx.table, &project)) }))
 }
 
 pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<Plan, ApiError> {
@@ -102,7 +100,18 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
     Ok(Plan::new(None, v1::GetCallerResponse { caller: Some(caller) }))
 }
 
-fn describe(ctx: &Context<'_>, project: &ProjectId) -> v1::Project {
-    let deleting = ctx.table.access.of(project).deleting;
-    v1::Project { name: format!("projects/{project}"), uuid: project_uuid(project).to_string(), deleting }
+pub(super) fn describe(table: &ClusterTable, project: &ProjectId) -> v1::Project {
+    let access = table.access.of(project);
+    let restoring = access.deleting && table.access.is_restoring(project);
+    v1::Project {
+        name: format!("projects/{project}"),
+        uuid: project_uuid(project).to_string(),
+        deleting: access.deleting && !restoring,
+        restoring,
+        settings: Some(v1::ProjectSettings {
+            locked: access.locked,
+            trash_period: Some(duration_of_ms(access.trash.period_ms())),
+            trash_max_bytes: access.trash.max_bytes,
+        }),
+    }
 }

@@ -2,7 +2,7 @@ use conclave_types::{ProjectId, RoomUid, Timestamp};
 
 use super::audit::audit;
 use super::harness::*;
-use crate::operation::{CreateRoom, DeleteRoom, ForgetRoomLives, ResumeRoomLife};
+use crate::operation::{CreateRoom, DeleteRoom, ForgetRoomLives, MoveProject, ResumeRoomLife};
 use crate::room::forget_lives::STEP_RECORDS;
 use crate::room::lives::MAX_DELETIONS;
 use crate::{Operation, Outcome, RoomIdentity, RoomLives, read};
@@ -21,7 +21,7 @@ impl Shard {
     }
 
     fn delete_at(&mut self, room: RoomUid, time: u64) {
-        let delete = DeleteRoom { room, expected_etag: None, tokens_end: Some(Timestamp(time)) };
+        let delete = DeleteRoom { tokens_end: Some(Timestamp(time)), ..DeleteRoom::erasing(room) };
         assert!(matches!(self.run(Operation::from(delete)), Outcome::RoomDeleted { .. }));
     }
 
@@ -123,4 +123,37 @@ fn project_forgets_its_own_lives_in_steps() {
         assert_eq!(read::has_room_lives(&shard.tables, SHARD, &project()), Ok(has_more));
     }
     assert_eq!(read::has_room_lives(&shard.tables, SHARD, &"project2".parse().unwrap()), Ok(true));
+}
+
+#[test]
+fn project_moves_in_steps_with_its_rooms_trash_and_lives_and_is_erased_without_a_trace() {
+    let (mut shard, id): (_, ProjectId) = (Shard::new(), format!("deleted-{}", "0".repeat(32)).parse().unwrap());
+    let rooms: Vec<_> = (0..100).map(|number| shard.create_named("project", &format!("room-{number}"))).collect();
+    let terms = crate::TrashTerms {
+        deleter: "ada".parse().unwrap(),
+        wall_time: Timestamp(5),
+        period_ms: 1_000_000,
+        max_bytes: u64::MAX,
+        size_bytes: 0,
+    };
+    let trashing =
+        DeleteRoom { tokens_end: Some(Timestamp(5)), trash: Some(terms.into()), ..DeleteRoom::erasing(rooms[0]) };
+    shard.run(Operation::from(trashing));
+    let holdings = |shard: &Shard, project: &ProjectId| {
+        let listed = read::list_rooms(&shard.tables, SHARD, project, &[SLOT], None, usize::MAX).unwrap();
+        let trashed = read::oldest_trash(&shard.tables, SHARD, project, None).unwrap().count();
+        (listed.len(), trashed, read::has_room_lives(&shard.tables, SHARD, project).unwrap())
+    };
+    for (from, to) in [(project(), Some(id.clone())), (id.clone(), Some(project())), (project(), None)] {
+        let (moving, mut steps) = (MoveProject { from, to }, 0);
+        while moving.has_work(&shard.tables, SHARD).unwrap() {
+            shard.run(Operation::from(moving.clone()));
+            audit(&shard.tables);
+            steps += 1;
+        }
+        assert_eq!((steps, holdings(&shard, &moving.from)), (3, (0, 0, false)));
+        assert!(moving.to.is_none_or(|to| holdings(&shard, &to) == (99, 1, true)));
+    }
+    shard.advance();
+    shard.assert_no_room_data_is_left();
 }

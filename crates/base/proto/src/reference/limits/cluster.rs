@@ -54,6 +54,8 @@ pub(super) fn calls() -> Vec<Limit> {
 pub(super) fn projects() -> Vec<Limit> {
     let limits = [
         limit("projects of a cluster", "MAX_PROJECTS", to(count(MAX_PROJECTS as u64))),
+        limit("projects in the trash", "MAX_DELETED_PROJECTS", to(count(MAX_DELETED_PROJECTS as u64)))
+            .then("the oldest is erased"),
         limit("API keys of a project that have not ended", "MAX_API_KEYS", to(count(MAX_API_KEYS as u64))),
         limit("identity providers of a project", "MAX_IDENTITY_PROVIDERS", to(count(MAX_IDENTITY_PROVIDERS as u64))),
         limit(

@@ -2,7 +2,7 @@
 
 use conclave_proto::internal::v1 as wire;
 use conclave_room::RoomIdentity;
-use conclave_room::operation::{ForgetRoomLives, ResumeRoomLife};
+use conclave_room::operation::{ForgetRoomLives, MoveProject, ResumeRoomLife};
 use conclave_types::{RoomNumber, Timestamp};
 
 use super::Rare;
@@ -46,6 +46,18 @@ impl Rare for ForgetRoomLives {
     }
 }
 
+impl Rare for MoveProject {
+    type Message = wire::MoveProjectOperation;
+
+    fn to_message(&self) -> Self::Message {
+        Self::Message { from: self.from.to_string(), to: self.to.as_ref().map(ToString::to_string) }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        Ok(MoveProject { from: message.from.parse()?, to: message.to.map(|to| to.parse()).transpose()? })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use prost::Message;
@@ -61,5 +73,8 @@ mod tests {
         let forget = ForgetRoomLives { project: "p".parse().unwrap() };
         assert_eq!(forget.to_message().encode_to_vec(), [10, 1, b'p']);
         assert_eq!(ForgetRoomLives::from_message(forget.to_message()).unwrap(), forget);
+        let moving = MoveProject { from: forget.project, to: "q".parse().ok() };
+        assert_eq!(moving.to_message().encode_to_vec(), [10, 1, b'p', 18, 1, b'q']);
+        assert_eq!(MoveProject::from_message(moving.to_message()).unwrap(), moving);
     }
 }
