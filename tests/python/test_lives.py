@@ -113,6 +113,39 @@ def test_nothing_of_a_deleted_room_works_in_its_successor(tenant):
     tenant("POST rooms/lab/webhooks/a", {"settings": {"url": tenant.platform.outside.url, "events": ["*"]}}, admin)
 
 
+def test_project_returns_from_the_trash_with_its_databases_and_its_doors_stay_shut_until_resumed(tenant, platform):
+    checks, projects = furnish(tenant), "conclave projects"
+    tenant("POST rooms/lab/databases/a:execute", {"statements": [{"sql": "CREATE TABLE t AS SELECT 4711"}]})
+    platform.sh(f"{projects} update {tenant.name} --trash-period 2d; {projects} lock {tenant.name}")
+    platform.sh.refused(f"{projects} delete {tenant.name} --yes", "DELETION_LOCKED")
+    assert platform.sh.json(f"{projects} unlock {tenant.name}")["trash_period"] == "48h"
+    platform.sh(f"{projects} delete {tenant.name} --yes")
+    assert working(checks) == []
+    [deleted] = [entry for entry in platform.sh.json(f"{projects} list --deleted") if entry["name"] == tenant.name]
+    Tenant(platform, tenant.name)
+    platform.sh.refused(f"{projects} restore {tenant.name}", "another project")
+
+    platform.sh(f"{projects} delete {tenant.name} --yes --purge")
+    platform.sh(f"{projects} restore {tenant.name} --id {deleted['id']} --with-keys")
+    until("the records", lambda: listed(tenant, tenant.key) == LISTS)
+    assert "4711" in str(tenant("POST rooms/lab/databases/a:execute", {"statements": [{"sql": "SELECT * FROM t"}]}))
+    assert [name for name in working(checks) if not name.startswith("link")] == ["room key", "invite"]
+    tenant(f"PATCH rooms/lab/mailboxes/in.{tenant.name}@rooms.test", {"paused": False, "updateMask": "paused"})
+    until("the mailbox", checks["mailbox"])
+    platform.sh.refused(f"{projects} purge {tenant.name} --yes", "TRASH_ENTRY_NOT_FOUND")
+
+
+def test_room_returns_from_the_trash_with_its_meshagent_name_and_grants(tenant):
+    room = tenant(f"POST {tenant.rest}/rooms", {"name": "first", "permissions": {"ada": {}}})
+    tenant(f"PUT {tenant.rest}/rooms/{room['id']}", {"name": "renamed"})
+    tenant(f"DELETE {tenant.rest}/rooms/{room['id']}")
+    assert tenant(f"GET {tenant.rest}/room-grants")["room_grants"] == []
+    assert [entry["room"] for entry in tenant("GET rooms/-/trash")["entries"]] == ["rooms/first"]
+    tenant("POST rooms/first:undelete", {})
+    assert tenant(f"GET {tenant.rest}/rooms/renamed")["id"] == room["id"]
+    assert [grant["user_id"] for grant in tenant(f"GET {tenant.rest}/room-grants")["room_grants"]] == ["ada"]
+
+
 @pytest.mark.parametrize("parent", ["rooms/lab", "rooms/-"])
 def test_token_of_a_service_ends_when_it_is_narrowed_paused_or_deleted(tenant, parent):
     service = f"{parent}/services/courier"
