@@ -1,7 +1,8 @@
 //! Tests when documents are loaded and unloaded.
 
+use conclave_auth::{AccessibleRooms, Claims, Rights, Role};
 use conclave_proto::v1;
-use conclave_types::{ReplicaId, RoomNumber, Slot};
+use conclave_types::{ReplicaId, RoomNumber, Slot, Timestamp};
 use tokio::time::advance;
 
 use super::*;
@@ -66,6 +67,19 @@ async fn documents_give_way_to_connections_and_are_unloaded_when_idle() {
     }
 }
 
+fn claims() -> Claims {
+    Claims {
+        project: "shop".parse().unwrap(),
+        participant: "ada".parse().unwrap(),
+        role: Role::User,
+        rooms: AccessibleRooms::All,
+        rights: Rights::default(),
+        expires: Timestamp(u64::MAX),
+        makers: Vec::new(),
+        issued_for: None,
+    }
+}
+
 /// The one document of a shard that is led here.
 struct Board(Arc<Shard>, RoomUid);
 
@@ -79,9 +93,9 @@ impl Board {
 
     async fn prepare(&self, count: usize) -> Box<PendingChange> {
         let change = parse_json_patch(&format!(r#"[{{"op":"add","path":"/board/count","value":{count}}}]"#)).unwrap();
-        let (path, author) = ("board".parse().unwrap(), "ada".parse().unwrap());
-        let request = ChangeRequest { room: self.1, path, create: true, author, change };
-        match prepare(&self.0, &self.0.leading().unwrap(), request).await.unwrap() {
+        let path = "board".parse().unwrap();
+        let request = ChangeRequest { room: self.1, path, create: true, request_id: String::new(), change };
+        match prepare(&self.0, &self.0.leading().unwrap(), &claims(), request).await.unwrap() {
             Prepared::Propose(pending) => pending,
             Prepared::Same(_) => panic!("the count is {count} already"),
         }
