@@ -57,8 +57,10 @@ cargo xtask bench [what]
              a quiet project's p99 beside a project that writes, reads, uploads, edits documents or fans out
   counts [load…]
              log entries, gets, allocations, polls and socket calls of an operation over 1,000 rooms, in the test build
-  etcd rooms, nats rooms, yjs rooms
+  etcd rooms, nats rooms, yjs rooms, each with [load…] [--long]
              writes over 1,000 rooms with default settings, beside etcd, NATS JetStream or Hocuspocus
+  wide [feature…] [interface…] [--scale 1] [--clock wall|cpu|client]
+             every feature through the command line, both libraries and HTTP, sorted by the worst ratio to a yardstick
   backup [--small-mib 512] [--large-mib 5120]
              memory and written bytes of backups at two sizes, writes beside them, and the fork of a room of 10 MiB
   sustained [work] [--long]

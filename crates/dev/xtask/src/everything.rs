@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 30] = [
+const RUNS: [&str; 31] = [
     "all",
     "counts",
     "curves",
@@ -32,6 +32,7 @@ const RUNS: [&str; 30] = [
     "files",
     "tables",
     "libraries",
+    "wide",
     "transfer",
     "failover",
     "restart",

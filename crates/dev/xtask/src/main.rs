@@ -108,6 +108,8 @@ Benchmarks, packages and tools:
   bench commit [group…] compare commits with single writes, and commit into a document in which editors type
   bench sustained [work] [--long]
                         send batches for minutes and report the longest call; `bench nats sustained` compares with NATS
+  bench wide [feature…] [interface…] [--scale FACTOR] [--clock wall|cpu|client]
+                        time every feature through each interface, on a small and a large input, beside a yardstick
   bench moves           add and replace hosts under load, and report the pause of writes in each move
   bench wipe            empty a host's data folder under load, and report the time until full redundancy
   bench everything      run all benchmarks; about three hours
@@ -166,6 +168,9 @@ fn run() -> Result<ExitCode> {
         "bench" if rest.first().is_some_and(|what| what == "everything") => everything::run(),
         "bench" if rest.first().is_some_and(|what| what == "counts") => {
             bench_counts(&prepared_quick_build(Purpose::Build)?, &rest)
+        }
+        "bench" if rest.first().is_some_and(|what| what == "wide") => {
+            bench_wide(&prepared(Purpose::Build)?, &rest[1..])
         }
         "bench" => match comparison::Peer::named(&rest) {
             Some(peer) => comparison::run(&prepared(peer.purpose())?, peer, &rest),
@@ -258,6 +263,15 @@ fn bench_counts(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
     let mut command = Command::new(artifacts.binary(cargo::BENCHMARKS)?);
     command.args(arguments).env("CONCLAVE_BIN", artifacts.binary("conclave")?);
     command.envs([ONE_WORKER]).current_dir(build.cargo.root());
+    replace_process(command)
+}
+
+fn bench_wide(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
+    let mut command = Command::new(cargo.root().join("bench/wide/run.sh"));
+    command.args(arguments).env("CONCLAVE_BIN", cargo.named_or_shipped_binary()?);
+    for pins in [&packages::TYPESCRIPT_LIBRARY, &packages::PYTHON_LIBRARY] {
+        command.env(pins.variable, pins.installed(cargo.root(), &cargo.tools())?);
+    }
     replace_process(command)
 }
 
