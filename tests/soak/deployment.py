@@ -51,6 +51,8 @@ class Deployment:
     def create_project(self, name: str) -> str:
         """Returns its API key. The quota is far above the load, but makes the gateways count."""
         self.cluster.sh(f"conclave projects create {name}")
+        # With its default period, the trash would grow for the whole run.
+        self.cluster.sh(f"conclave projects update {name} --trash-period 10s")
         self.cluster.sh(f"conclave quota set --project {name} --rooms 1000 --stored-bytes 5GiB")
         return self.cluster.sh(f"conclave keys create --project {name} --format meshagent")
 

@@ -30,6 +30,7 @@ const READ_ONLY: &str = "sync, not read-only";
 /// Returns every permission, granted individually instead of through `admin`.
 pub fn everything() -> Rights {
     Rights {
+        purge: true,
         usage: false,
         admin: false,
         rooms: RoomRights { read: true, write: true, list: true },

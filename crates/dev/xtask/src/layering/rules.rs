@@ -66,7 +66,7 @@ pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gatew
 
 /// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
 /// in `UNSHIPPED`.
-pub const EDGES: [(&str, &[&str]); 55] = [
+pub const EDGES: [(&str, &[&str]); 56] = [
     ("conclave-types", &[]),
     ("conclave-budget", &[]),
     ("conclave-network", &["conclave-faults"]),

@@ -15,7 +15,8 @@ use crate::file::retired::Retired;
 use crate::keys::{Due, Keys, Tag};
 use crate::operation::ChangeTrash;
 use crate::queue::QueueHeader;
-use crate::state::ShardHeader;
+use crate::room::RoomHeader;
+use crate::state::{ShardHeader, load};
 use crate::trash::index::TrashTotal;
 use crate::{
     Backlog, File, FilesHeader, Operation, RoomState, TableError, TableReads, TrashChange, TrashContent, TrashEntry,
@@ -163,6 +164,10 @@ pub fn recount(reads: &dyn TableReads, shard: ShardId) -> Result<Writes, TableEr
     for room in super::rooms(reads, shard)? {
         let files = FilesHeader::load(reads, &keys, room)?;
         file_bytes += files.embedded_bytes + files.retired_bytes;
+        let of_room: Option<RoomHeader> = load(reads, &keys.room_header_key(room))?;
+        if of_room.is_some_and(|of_room| of_room.state == RoomState::Withdrawn) {
+            continue;
+        }
         let queues = keys.queue_headers_key_range(room);
         for pair in reads.scan(&queues.start, &queues.end) {
             header.backlog = header.backlog.after(Backlog::NONE, Backlog::of(&QueueHeader::decode(pair?.1)?));

@@ -5,7 +5,7 @@ use conclave_types::{Revision, RoomUid, Timestamp};
 
 use super::RoomState;
 use super::lives::{RoomIdentity, RoomLives};
-use super::withdraw::{header, labels, put_back, withdraw};
+use super::withdraw::{end_withdrawal, header, labels, put_back, withdraw};
 use crate::codec::Record;
 use crate::keys::Due;
 use crate::outbox::{self, OutboxChange};
@@ -73,9 +73,7 @@ pub(crate) fn restore(state: &mut State<'_>, room: RoomUid, revision: Revision) 
 
 /// Begins the removal of a withdrawn room's data.
 pub(crate) fn erase_withdrawn(state: &mut State<'_>, room: RoomUid) -> Result<(), TableError> {
-    let mut header = header(state, room)?;
-    header.state = RoomState::Deleting;
-    state.set_room(room, Some(header));
+    end_withdrawal(state, room, RoomState::Deleting)?;
     state.schedule(state.clock(), &Due::Purge(room));
     state.emit(Effect::RoomDeleted { room });
     outbox::record(state, room, OutboxChange::RoomPurged)

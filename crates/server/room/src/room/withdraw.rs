@@ -1,6 +1,7 @@
 //! Takes a room out of service and puts it back, without touching its content.
 //!
-//! A withdrawn room has no name in the directory, and no command or read finds it. Only its timers run on.
+//! A withdrawn room has no name in the directory, and no command or read finds it. Only its timers run on. Its
+//! items leave the shard's backlog, so that they cause no alert.
 
 use conclave_types::{DocumentNumber, Revision, RoomUid, Timestamp};
 
@@ -10,7 +11,7 @@ use crate::advance::Budget;
 use crate::codec::{Record, damaged};
 use crate::document::{DocumentMetadata, former};
 use crate::keys::{Due, QueueNumber};
-use crate::queue::QueueStatus;
+use crate::queue::{Backlog, QueueStatus};
 use crate::state::{State, load};
 use crate::transaction::ApplyError;
 use crate::{Effect, Refusal, SkippedRevisions, TableError, TableReads, Tables};
@@ -27,8 +28,12 @@ pub(crate) fn withdraw(state: &mut State<'_>, room: RoomUid, to: RoomState) -> R
     header.update_time = state.clock();
     Floor::raise(state, room, &header)?;
     state.set_room(room, Some(header));
-    if to == RoomState::Withdrawn && header.live_documents > 0 {
-        state.schedule(state.clock(), &Due::NoteDocuments(room, DocumentNumber(0)));
+    if to == RoomState::Withdrawn {
+        let backlog = backlog(state, room)?;
+        state.update_shard_item_counts(backlog, Backlog::NONE);
+        if header.live_documents > 0 {
+            state.schedule(state.clock(), &Due::NoteDocuments(room, DocumentNumber(0)));
+        }
     }
     state.emit(Effect::RoomDeleted { room });
     Ok(header.revision)
@@ -63,10 +68,17 @@ pub(crate) fn put_back(state: &mut State<'_>, room: RoomUid, withdrawn_at: Revis
         }
     }
     header.last_item = header.last_item.max(floor.item);
-    header.state = RoomState::Active;
     header.etag = header.revision.0;
     header.update_time = state.clock();
     state.set_room(room, Some(header));
+    Ok(end_withdrawal(state, room, RoomState::Active)?)
+}
+
+/// Gives a withdrawn room the state `to`, in which its items count again.
+pub(super) fn end_withdrawal(state: &mut State<'_>, room: RoomUid, to: RoomState) -> Result<(), TableError> {
+    let (header, backlog) = (header(state, room)?, backlog(state, room)?);
+    state.set_room(room, Some(RoomHeader { state: to, ..header }));
+    state.update_shard_item_counts(Backlog::NONE, backlog);
     Ok(())
 }
 
@@ -104,6 +116,14 @@ pub(super) fn labels(state: &State<'_>, room: RoomUid) -> Result<RoomNameAndLabe
 
 pub(super) fn header(state: &mut State<'_>, room: RoomUid) -> Result<RoomHeader, TableError> {
     state.room(room)?.ok_or_else(|| damaged(RoomHeader::NAME, "missing"))
+}
+
+fn backlog(state: &mut State<'_>, room: RoomUid) -> Result<Backlog, TableError> {
+    let mut sum = Backlog::NONE;
+    for number in queue_numbers(state, room)? {
+        sum = sum.after(Backlog::NONE, Backlog::of(&state.queue(room, number)?));
+    }
+    Ok(sum)
 }
 
 /// Reads the cache too, which has the queues that this log entry has created.

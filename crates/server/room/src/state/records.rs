@@ -90,7 +90,10 @@ impl State<'_> {
     pub fn set_queue(&mut self, room: RoomUid, queue: QueueNumber, header: Option<QueueHeader>) {
         // The queue's old header is always in the cache, because every caller reads a queue before changing it.
         let before = self.records.queues.peek(&(room, queue)).map_or(Backlog::NONE, Backlog::of);
-        self.update_shard_item_counts(before, header.as_ref().map_or(Backlog::NONE, Backlog::of));
+        // Only timers change the queues of a withdrawn room, whose items do not count.
+        if !self.is_firing_timers || self.records.rooms.peek(&room).is_none_or(|it| it.state != RoomState::Withdrawn) {
+            self.update_shard_item_counts(before, header.as_ref().map_or(Backlog::NONE, Backlog::of));
+        }
         self.records.queues.set((room, queue), header);
     }
 

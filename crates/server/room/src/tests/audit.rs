@@ -143,7 +143,8 @@ fn audit_timers(seen: &Seen, keys: &Keys, due_from: Timestamp) {
         let (_, due) = keys.parse_timer_key(key).unwrap();
         match due {
             Due::Request(ids) => requests += Keys::split_request_ids(&ids).unwrap().len(),
-            Due::Pieces(..) => {}
+            Due::Pieces(..) | Due::TrimTrash(_) | Due::NoteDocuments(..) => {}
+            Due::Trash(room, _) => assert!(seen.rooms.contains(&room)),
             Due::FollowUp(room, _) | Due::Wait(room, ..) => assert!(seen.rooms.contains(&room)),
             Due::Purge(room) | Due::Job(room, _) | Due::Stream(room, _) => assert!(seen.rooms.contains(&room)),
             _ => assert!(owned.contains(&(*deadline, key.clone())), "a due entry without an owner: {due:?}"),

@@ -133,6 +133,7 @@ fn room_in_the_trash_refuses_commands_while_its_timers_run_on() {
     shard.wait(10 * MINUTE);
     shard.advance();
     assert_eq!(read::revision(&shard.tables, SHARD, ROOM), Ok(None));
+    assert_eq!(read::backlog(&shard.tables, SHARD), Ok(Default::default()));
 
     assert_eq!(wakes(shard.entry(vec![restore(ROOM, revision).into()]).effects), [queue().to_string()]);
     assert_eq!((shard.sizes(), shard.entry_keys("")), ((1, 0), vec!["long".to_owned()]));
@@ -332,6 +333,12 @@ fn random_operation(shard: &Shard, (kind, choice): (u8, usize)) -> Operation {
         (6, _) => crate::operation::CreateDocument { room, path: path(name) }.into(),
         (7, _) => DeleteDocument { room, path: path(name), trash }.into(),
         (8 | 9, Some(entry)) => restore(entry.room, entry.revision),
+        (11, _) => {
+            let Operation::SendItems(items) = send_with_same_options(&["a"], || ttl(PERIOD / 4)) else {
+                unreachable!()
+            };
+            crate::operation::SendItems { room, ..items }.into()
+        }
         (10, Some(entry)) => erase(entry.room, entry.revision),
         _ => advance(choice as u32),
     }
@@ -340,7 +347,7 @@ fn random_operation(shard: &Shard, (kind, choice): (u8, usize)) -> Operation {
 proptest! {
     #[test]
     fn totals_match_the_entries_and_nothing_outlasts_the_period(
-        entries in prop::collection::vec((prop::collection::vec((0..13_u8, 0..256_usize), 1..4), 0..PERIOD / 8), 1..80),
+        entries in prop::collection::vec((prop::collection::vec((0..14_u8, 0..256_usize), 1..4), 0..PERIOD / 8), 1..80),
     ) {
         let (mut shard, mut cold) = (Shard::with_room(), Shard::with_room());
         for (operations, pause_ms) in entries {
@@ -362,6 +369,7 @@ proptest! {
             shard.deletes(DeleteRoom::erasing(room));
         }
         shard.advance();
+        prop_assert_eq!(read::backlog(&shard.tables, SHARD), Ok(Default::default()));
         prop_assert!(shard.tables.dump().keys().all(|key| matches!(key[2], 4 | 9)), "{:?}", shard.tables.dump());
     }
 }

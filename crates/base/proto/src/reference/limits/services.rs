@@ -8,6 +8,7 @@ pub(super) const SECTIONS: &[Section] = &[
     POOLS_AND_FULL_QUEUES,
     SIGNAL_LINKS,
     HISTORY_AND_ARCHIVES,
+    TRASH,
     SQL,
     TABLES,
     MEMORY,
@@ -108,6 +109,21 @@ const HISTORY_AND_ARCHIVES: Section = Section {
                 ("jobs.rs", "MAX_FORK_ATTEMPTS", Count, "attempts of a fork"),
             ],
         ),
+    ],
+};
+
+const TRASH: Section = Section {
+    title: "The trash",
+    notes: &["A project can have [another bound](trash.md#projects)."],
+    crates: &[
+        (
+            "base/types",
+            &[
+                ("trash.rs", "DEFAULT_MAX_TRASH_BYTES", Bytes, "a project's trash"),
+                ("trash.rs", "MIN_TRASH_ENTRY_BYTES", Bytes, "least size with which an entry counts"),
+            ],
+        ),
+        ("workers/trash", &[("restore.rs", "MAX_FAILURES", Count, "failures that a restore names")]),
     ],
 };
 

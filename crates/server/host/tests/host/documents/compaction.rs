@@ -157,7 +157,8 @@ async fn large_document_is_compacted_in_small_writes_and_keeps_its_text() {
 async fn deleting_a_document_removes_its_data_from_all_replicas() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (held, ada, _) = compacted(&cluster).await;
-    ada.delete_document(NOTES).await.unwrap();
+    let purger = ada.claiming(cluster.claims_with_scopes("ada", &["admin", "purge"]));
+    purger.call(v1::DeleteDocumentRequest { name: NOTES.into(), purge: true, ..Default::default() }).await.unwrap();
     for host in 0..3 {
         eventually("nothing is left of it", || !held.stores_document_data(host)).await;
     }
@@ -167,7 +168,8 @@ async fn deleting_a_document_removes_its_data_from_all_replicas() {
 async fn deleting_a_room_removes_its_document_data_from_all_replicas() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (held, ada, _) = compacted(&cluster).await;
-    ada.delete_room("lab").await.unwrap();
+    let purger = ada.claiming(cluster.claims_with_scopes("ada", &["admin", "purge"]));
+    purger.call(v1::DeleteRoomRequest { name: "rooms/lab".into(), purge: true, ..Default::default() }).await.unwrap();
     for host in 0..3 {
         eventually("nothing is left of it", || !held.stores_document_data(host)).await;
     }
