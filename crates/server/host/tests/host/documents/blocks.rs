@@ -175,10 +175,10 @@ async fn pages_of_blocks_show_one_revision() {
 async fn tree_or_diff_with_too_many_formats_is_refused_as_too_large() {
     let (_cluster, ada) = start_host_with_lab_room().await;
     let version = ada.push(NOTES, vec![0, 0]).await.and(ada.save("").await).unwrap();
-    // Client 1 writes a format of 1 MiB into the text `t`, and then 300 embeds.
+    // Client 1 writes a format of 1 MiB into the text `t`, and 300 embeds to its right.
     let mut update = b"\x01\xad\x02\x01\x00\x06\x01\x01t\x01f\x80\x80\x40".to_vec();
     update.extend(format!("\"{}\"", "x".repeat((1 << 20) - 2)).bytes());
-    (0..300).for_each(|_| update.extend(b"\x05\x01\x01t\x011"));
+    (0..300).for_each(|_| update.extend(b"\x85\x01\x00\x011"));
     update.push(0);
     ada.push(NOTES, update).await.unwrap();
     let diff = v1::DiffDocumentRequest { name: NOTES.into(), from_version: version, ..Default::default() };
