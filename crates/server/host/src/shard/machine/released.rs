@@ -8,6 +8,7 @@
 //! - the log entry;
 //! - the CRC32C of all key-value pairs that the state machine held after it applied the entry.
 
+use bytes::Bytes;
 use conclave_storage::{EngineView, KeyRange, MemoryEngine};
 
 use super::*;
