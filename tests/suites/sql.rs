@@ -4,6 +4,7 @@ mod costs;
 mod fence;
 mod servers;
 mod transfers;
+mod trash;
 
 use anyhow::{Context, Result, bail};
 use conclave_client::Client;

@@ -114,8 +114,10 @@ async fn storage_is_hidden_and_ends_with_its_room(cluster: &Cluster, client: &Cl
         stored_bytes().await?.filter(|bytes| *bytes > 4_500_000).context("too few bytes")
     })
     .await?;
+    let token = cluster.run_as_operator(&["token", "create", "--name=ada", "--scope=admin", "--scope=purge"]).await?;
+    let purger = cluster.connect(token.trim()).await?;
     for room in ["calm", "wild", "brief"] {
-        client.call(DeleteRoomRequest { name: format!("rooms/{room}"), ..Default::default() }).await?;
+        purger.call(DeleteRoomRequest { name: format!("rooms/{room}"), purge: true, ..Default::default() }).await?;
     }
     eventually("the removal of the databases", || async {
         let bytes = stored_bytes().await?;

@@ -30,8 +30,10 @@ impl Storage {
         if let Err(Failure::Repeat(error)) = &sent
             && matches!(error.reason, Some(ErrorReason::FileNotFound | ErrorReason::FileContentLost))
         {
-            let message =
-                format!("stored content of {:?} is lost; restore its room from a backup, or delete it", head.key);
+            let message = format!(
+                "stored content of {:?} is lost; restore its room from a backup, or delete it with --purge",
+                head.key
+            );
             return Err(Failure::Refused(refusal(ApiError::new(ErrorReason::FileContentLost, message))));
         }
         if sent? != head.records {

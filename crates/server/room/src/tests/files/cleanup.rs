@@ -95,7 +95,7 @@ fn objects_are_released_once_however_their_content_ends() {
     assert_eq!(shard.next_due(), None);
 }
 
-fn released(shard: &Shard) -> Vec<String> {
+pub(super) fn released(shard: &Shard) -> Vec<String> {
     let events = (1..).map_while(|number| read::outbox_event(&shard.tables, SHARD, number).unwrap());
     let mut keys: Vec<_> = events.filter_map(|mut event| event.data.remove("key")).collect();
     keys.sort();

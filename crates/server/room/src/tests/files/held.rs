@@ -97,6 +97,21 @@ fn deleting_frees_the_limits_of_the_room_and_a_return_must_fit_them() {
     assert_eq!(shard.take_back(first), GONE);
 }
 
+#[test]
+fn objects_stay_as_long_as_the_entry() {
+    let mut shard = Shard::with_room();
+    let id = shard.accepts(CreateUpload { home: Home::of("s3".into()), ..create("log/1/file") });
+    let object = FilePart { crc32c: 1, body: PartBody::Object { name: "0".into(), size_bytes: 4 } };
+    shard.accepts(UploadPart { part: object, ..part("log/1/file", id, 0, "") });
+    shard.accepts(finish("log/1/file", id, 4));
+    shard.discard(1, Some(10 * MINUTE));
+    shard.fire_timers_after(10 * MINUTE - 1);
+    assert!(cleanup::released(&shard).is_empty());
+    shard.fire_timers_after(1);
+    assert_eq!(cleanup::released(&shard), [crate::object_prefix(ROOM, id)]);
+    shard.assert_no_content_is_left();
+}
+
 proptest! {
     #[test]
     fn data_stays_exactly_as_long_as_it_is_in_use_or_in_the_trash(steps in vec((0..7_u8, 0..4_usize), 1..40)) {
