@@ -156,14 +156,20 @@ def reused_parts_get_the_lock_of_the_newest_backup() -> None:
         assert {name: fetch(f"{room}/files/{name}") for name in FILES} == FILES
 
 
-def parts_are_written_again_if_their_locks_cannot_be_extended() -> None:
-    by = credential("GetObjectRetention")
-    _, second = back_up_twice("rewritten", by)
+def parts_are_written_again_if_their_locks_cannot_be_extended(bucket: str, by: Credential) -> None:
+    _, second = back_up_twice(bucket, by)
     assert second["written_bytes"] > len(FILES["film"])
-    past = delete_all_that_can_be("rewritten", by)
+    past = delete_all_that_can_be(bucket, by)
     assert "is intact" in conclave(f"backup verify {past}")
-    conclave(f"backup restore-file --room lab --path / --to rescued {past}")
-    assert {name: Path("rescued", name).read_bytes() for name in FILES} == FILES
+    conclave(f"backup restore-file --room lab --path / --to {bucket} {past}")
+    assert {name: Path(bucket, name).read_bytes() for name in FILES} == FILES
+
+
+def bucket_without_versioning_needs_no_right_to_read_locks() -> None:
+    s3("PUT", "plain", {})
+    ENVIRONMENT.update(credential(), CONCLAVE_BACKUP_REPOSITORY="s3://plain/backups")
+    first, second = data("backup create"), data("backup create")
+    assert second["written_bytes"] < first["written_bytes"] / 10
 
 
 def doctor_warns_until_a_rule_removes_former_versions() -> None:
@@ -192,7 +198,9 @@ def main() -> None:
         fetch(f"{ORIGINAL}/v1/rooms/lab/files/{name}", "PUT", content)
     until(credential)
     reused_parts_get_the_lock_of_the_newest_backup()
-    parts_are_written_again_if_their_locks_cannot_be_extended()
+    parts_are_written_again_if_their_locks_cannot_be_extended("rewritten", credential("GetObjectRetention"))
+    parts_are_written_again_if_their_locks_cannot_be_extended("hidden", credential())
+    bucket_without_versioning_needs_no_right_to_read_locks()
     doctor_warns_until_a_rule_removes_former_versions()
 
 

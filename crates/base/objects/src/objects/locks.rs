@@ -3,6 +3,8 @@
 use std::sync::atomic::Ordering;
 
 use http::Method;
+use object_store::ObjectStoreExt;
+use object_store::path::Path;
 
 use super::{Objects, within};
 use crate::{ObjectError, xml};
@@ -12,10 +14,8 @@ use crate::{ObjectError, xml};
 pub enum LockState {
     Unlocked,
     Locked(ObjectLock),
-    /// The credential may not ask. A bucket that has demanded checksums probably has Object Lock.
-    Hidden {
-        demands_checksums: bool,
-    },
+    /// The credential may not ask, and the bucket may have Object Lock.
+    Hidden,
 }
 
 /// Keeps one version of an object from being deleted.
@@ -31,7 +31,7 @@ impl Objects {
     pub async fn lock_state(&self, key: &str) -> Result<LockState, ObjectError> {
         let answer = within(self.time_limit(), self.clients.bucket.get(Some(key), &[("retention", "")])).await?;
         if answer.is_denied() {
-            return Ok(LockState::Hidden { demands_checksums: self.clients.needs_checksums.load(Ordering::Relaxed) });
+            return Ok(if self.may_be_locked(key).await? { LockState::Hidden } else { LockState::Unlocked });
         }
         // Stores without Object Lock refuse with all kinds of statuses, or ignore the question and send the object.
         let [mode, until] = answer.root().and_then(|root| root.texts(["Mode", "RetainUntilDate"])).unwrap_or_default();
@@ -53,6 +53,13 @@ impl Objects {
             }
             _ => result,
         }
+    }
+
+    /// Looks for the two signs that need no right of their own: Object Lock requires versioning, and some stores
+    /// demand checksums for it.
+    async fn may_be_locked(&self, key: &str) -> Result<bool, ObjectError> {
+        let version = self.in_time(self.clients.usual.head(&Path::from(key))).await?.version;
+        Ok(version.is_some_and(|id| id != "null") || self.clients.needs_checksums.load(Ordering::Relaxed))
     }
 
     async fn set_lock(&self, key: &str, ObjectLock { mode, until, .. }: &ObjectLock) -> Result<(), ObjectError> {

@@ -22,26 +22,24 @@ const RIGHTS: &str = "allow s3:GetObjectRetention and s3:PutObjectRetention";
 pub enum Locking {
     None,
     Extend,
-    /// The credential may not extend locks, so every part is written again.
+    /// The credential may not read or extend locks, so every part is written again.
     Rewrite,
 }
 
 impl Locking {
     /// Judges by `fresh`, a file that was just written, and tries the extension on the header.
     pub async fn find(repository: &Repository, fresh: &str) -> Result<Locking> {
-        match state(&repository.store, fresh).await? {
+        let reason = match state(&repository.store, fresh).await? {
             LockState::Unlocked => return Ok(Locking::None),
-            LockState::Hidden { demands_checksums: false } => {
-                note(&format!("notice: if the bucket has Object Lock, reused parts keep their old locks: {RIGHTS}"));
-                return Ok(Locking::None);
-            }
-            LockState::Hidden { demands_checksums: true } => {}
+            LockState::Hidden => "the bucket may have Object Lock",
             LockState::Locked(lock) => match extend(&repository.store, HEADER, &lock).await {
-                Err(error) if matches!(error.downcast_ref(), Some(ObjectError::Refused(_))) => {}
+                Err(error) if matches!(error.downcast_ref(), Some(ObjectError::Refused(_))) => {
+                    "their locks cannot be extended"
+                }
                 result => return result.map(|()| Locking::Extend),
             },
-        }
-        note(&format!("notice: all parts are written again, because their locks cannot be extended: {RIGHTS}"));
+        };
+        note(&format!("notice: all parts are written again, because {reason}: {RIGHTS}"));
         repository.write_header().await?;
         Ok(Locking::Rewrite)
     }
