@@ -79,7 +79,8 @@ def test_bucket_may_demand_checksums_forbid_deleting_and_lack_bulk_deletion(clus
     assert "can write, read, list and delete" in cluster.sh.attempt("conclave doctor gateway").stdout
     assert not store.under("vault/locks/")
     cluster.add_worker()
-    cluster.sh.variables["CONCLAVE_TOKEN"] = cluster.sh("conclave token create --scope admin --scope purge").strip()
+    token = cluster.sh("conclave token create --name owner --scope admin --scope purge")
+    cluster.sh.variables["CONCLAVE_TOKEN"] = token.strip()
     cluster.sh("conclave rooms delete lab --purge")
     until("the deletion of the objects", lambda: all("doctor" in key for key in store.under("files/")))
 

@@ -6,6 +6,7 @@ from harness import Store, until
 
 FILM = os.urandom(3 << 20)
 DRAFT = os.urandom(3 << 20)
+SECRET = os.urandom(3 << 20)
 
 
 def holds(store: Store, folder: str, content: bytes) -> bool:
@@ -15,11 +16,17 @@ def holds(store: Store, folder: str, content: bytes) -> bool:
 def test_backups_and_the_store_hold_the_trash_until_it_is_purged(cluster):
     store, sh = Store(), cluster.sh
     cluster.start(CONCLAVE_BACKUP_REPOSITORY="s3://vault", CONCLAVE_WORKER_OBJECT_GRACE="0s", **store.settings)
+    cluster.add_worker()
     sh.variables["CONCLAVE_TOKEN"] = sh("conclave token create --name owner --scope admin --scope purge").strip()
     sh("conclave rooms create lab")
     cluster.put("lab", "film", FILM)
     cluster.put("lab", "draft", DRAFT)
-    sh("conclave room files rm lab draft; conclave backup create")
+    cluster.put("lab", "secret", SECRET)
+    sh("conclave room files delete lab draft; conclave room files delete lab secret")
+    sh("conclave trash purge lab --path secret --yes")
+    until("the deletion of the objects", lambda: not holds(store, "files/", SECRET))
+    sh("conclave backup create")
+    assert holds(store, "vault/", DRAFT) and not holds(store, "vault/", SECRET)
     sh("conclave backup restore-room --room lab --to copy")
     assert cluster.files("copy") == {"film": FILM} and "draft" not in sh("conclave trash list copy")
     sh("conclave rooms delete copy --purge; conclave rooms delete lab; conclave backup create")
@@ -27,17 +34,11 @@ def test_backups_and_the_store_hold_the_trash_until_it_is_purged(cluster):
     for key in store.under("files/"):
         del store.objects[key]
     cluster.restore()
-    cluster.add_worker()
     sh("conclave backup allow-effects; conclave rooms create lab; conclave trash restore lab --to fork")
     assert cluster.files("fork") == {"film": FILM}
     sh("conclave rooms delete fork --purge; conclave rooms delete lab --purge")
     sh("conclave trash restore lab; conclave trash restore lab --path draft")
     assert cluster.files("lab") == {"film": FILM, "draft": DRAFT}
-
-    sh("conclave room files rm lab draft; conclave trash purge lab --all --yes")
-    until("the deletion of the objects", lambda: not holds(store, "files/", DRAFT))
-    sh("conclave backup create --repository s3://later")
-    assert holds(store, "later/", FILM) and not holds(store, "later/", DRAFT)
 
 
 def test_entries_outlast_the_loss_of_their_leader(cluster):
@@ -45,7 +46,7 @@ def test_entries_outlast_the_loss_of_their_leader(cluster):
     sh = cluster.sh
     sh("conclave rooms create lab")
     cluster.put("lab", "film", FILM)
-    sh("conclave room files rm lab film; conclave rooms delete lab")
+    sh("conclave room files delete lab film; conclave rooms delete lab")
     leader = sh.json("conclave status --shards")[0]["leader"]
     next(host for host in cluster.hosts if host.address == leader).kill()
     until("a new leader", lambda: sh.succeeds("conclave trash list"))
