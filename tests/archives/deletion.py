@@ -17,7 +17,7 @@ def run(neighbour):
     refused("projects delete shop", "--yes")
     refused(f"projects delete shop --yes --api-key {key}", "SCOPE_MISSING")
     refused("projects delete missing --yes", "PROJECT_NOT_FOUND")
-    conclave("projects delete shop --yes")
+    conclave("projects delete shop --yes --purge")
     assert [project["name"] for project in data("projects list")] == ["default"]
     refused(f"rooms list --token {token}", "TOKEN_")
 

@@ -54,7 +54,8 @@ async fn deleted_project_refuses_all_credentials_and_its_keys_return_only_with_t
     let cluster = TestCluster::start().await?;
     cluster.open_shop("first").await?;
     cluster.in_shop("PUT rooms/lab/secrets/a", json!({"text": "hidden"})).await?;
-    let (secret, room) = (cluster.in_shop("GET rooms/lab/secrets/a", Value::Null).await?, "rooms/lab/files/a");
+    let secret = cluster.in_shop("GET rooms/lab/secrets/a", Value::Null).await?["value"].take();
+    let file = "rooms/lab/files/a";
     let key = cluster.credential("projects/shop/apiKeys", json!({}), "key").await?;
     let guest = json!({"participant": "guest", "scopes": ["files"]});
     let room_key = cluster.credential("rooms/lab/keys", guest, "key").await?;
@@ -67,7 +68,7 @@ async fn deleted_project_refuses_all_credentials_and_its_keys_return_only_with_t
     let operators = cluster.owner_token("shop")?;
     let credentials = [&key, tokens[0].as_str().unwrap(), &room_key, tokens[1].as_str().unwrap(), &operators];
     let statuses =
-        async || futures::future::try_join_all(credentials.map(|credential| cluster.status(credential, room))).await;
+        async || futures::future::try_join_all(credentials.map(|credential| cluster.status(credential, file))).await;
     assert_eq!(statuses().await?, [200, 200, 200, 401, 200]);
 
     for (with_keys, expected) in [(true, [200, 200, 200, 401, 401]), (false, [401, 401, 200, 401, 401])] {
@@ -79,8 +80,8 @@ async fn deleted_project_refuses_all_credentials_and_its_keys_return_only_with_t
         assert_eq!(statuses().await?, [401; 5]);
         cluster.wait_for_trash(&[]).await?;
         assert_eq!(statuses().await?, expected);
-        assert_eq!(cluster.in_shop(&format!("GET {room}"), Value::Null).await?, "first");
-        assert_eq!(cluster.in_shop("GET rooms/lab/secrets/a", Value::Null).await?, secret);
+        assert_eq!(cluster.in_shop(&format!("GET {file}"), Value::Null).await?, "first");
+        assert_eq!(cluster.in_shop("GET rooms/lab/secrets/a", Value::Null).await?["value"], secret);
     }
     Ok(())
 }
