@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conclave_client::Client;
 use conclave_gateway::GatewayOptions;
-use conclave_proto::internal::v1::SurveyPoolResponse;
+use conclave_proto::internal::v1::{ListLedRoomsRequest, ListLedRoomsResponse, PositionedRoom, SurveyPoolResponse};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{GetPoolRequest, GetPoolResponse, ListRoomsRequest, ListRoomsResponse, PoolBacklog, Room};
 use tonic::Status;
@@ -63,6 +63,27 @@ async fn partial_listing_names_each_skipped_shard_once_and_does_not_ask_it() {
         assert_eq!(listed, [["rooms/0", "rooms/2"], ["shards/1", "shards/3"]]);
         assert_eq!(asked, [0, 2]);
     }
+}
+
+#[tokio::test]
+async fn listing_by_prefix_asks_again_for_missing_shards_and_counts_none_twice() {
+    let (mut host, _front, client) = start().await;
+    let request = ListRoomsRequest { name_prefix: "a".into(), return_partial_success: true, ..Default::default() };
+    let answering = async {
+        let answers: [(&[u32], &[u32], _); 3] =
+            [(&[0, 1, 2, 3], &[2], "az"), (&[0, 1, 3], &[0, 2], "az"), (&[0, 1, 3], &[0], "aa")];
+        for (asked, listed, name) in answers {
+            let mut call = host.call().await;
+            assert_eq!(call.read::<ListLedRoomsRequest>().await.shards, asked);
+            let room = Some(Room { name: name.into(), ..Default::default() });
+            let rooms = vec![PositionedRoom { position: name.into(), room }];
+            call.send(&ListLedRoomsResponse { shards: listed.into(), rooms, reached: String::new() }).await;
+            call.end(Status::ok("")).await;
+        }
+    };
+    let page = tokio::join!(await_with_timeout(client.call(request)), answering).0.unwrap();
+    assert_eq!(page.rooms.into_iter().map(|room| room.name).collect::<Vec<_>>(), ["aa", "az"]);
+    assert_eq!(page.unreachable, ["shards/1", "shards/3"]);
 }
 
 #[tokio::test]
