@@ -53,7 +53,7 @@ impl Entry {
     }
 
     /// Returns the size of the entry, as counted towards the room's `max_bytes` limit.
-    fn size_bytes(&self, key: &EntryKey) -> u64 {
+    pub(crate) fn size_bytes(&self, key: &EntryKey) -> u64 {
         (key.as_bytes().len() + self.value.len() + label_bytes(&self.headers)) as u64
     }
 }
