@@ -34,7 +34,7 @@ pub fn is_final(status: &Status) -> bool {
         || matches!(reason_of(status), Some(ErrorReason::TokenExpired | ErrorReason::RecordLimit))
 }
 
-/// Asks hosts until their answers cover each shard once. Also returns the shards that are skipped because they are down.
+/// Asks hosts until their answers cover each shard once. Also returns the shards that are down, and skipped.
 async fn gather(
     call: &Call<'_>,
     request: &ListRoomsRequest,

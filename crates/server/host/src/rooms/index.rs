@@ -1,7 +1,7 @@
 //! Keeps the names of a shard's rooms in order, so that a listing by prefix reads no other room.
 //!
-//! The index is only in the leader's memory. A project's first listing by prefix or order builds its part from the stored
-//! directory, and the state machine keeps it current. Invariant: a built part has the name of every room whose
+//! The index is only in the leader's memory. A project's first listing by prefix or order builds its part from the
+//! stored directory, and the state machine keeps it current. Invariant: a built part has the name of every room whose
 //! creation is written. It may also have names that are free again.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -101,7 +101,7 @@ pub async fn list(
     })
 }
 
-/// Returns the start of the names that have the prefix `wanted` and that `rooms` may cover, or `None` if there are none.
+/// Returns the start of the names that have the prefix `wanted` and that `rooms` may cover, if there are any.
 pub fn covered_prefix<'a>(rooms: &'a AccessibleRooms, wanted: &'a str) -> Option<&'a str> {
     let covered = crate::pools::feed::prefix(rooms);
     [(wanted, covered), (covered, wanted)].into_iter().find(|(long, short)| long.starts_with(short)).map(|pair| pair.0)
