@@ -59,6 +59,18 @@ async def test_copies_of_a_document_converge_across_a_reconnect_and_a_renaming(r
     assert await room.documents.read("minutes") == {"text": "axz!"}
 
 
+async def test_rich_text_is_read_and_edited_as_markdown(room):
+    schema = {"bold": "strong"}
+    await room.documents.edit_blocks("notes", v1.BlockEdit(markdown="# Plan\n\n**old**"), schema=schema)
+    heading, text = await room.documents.blocks("notes", schema=schema)
+    async with room.transaction() as tx:
+        tx.documents.edit_blocks("notes", v1.BlockEdit(delete=heading.id), schema=schema)
+        tx.documents.edit_blocks("notes", v1.BlockEdit(after=text.id, markdown="- new"), schema=schema)
+    with pytest.raises(errors.BlockNotFound):
+        await room.documents.edit_blocks("notes", v1.BlockEdit(replace=heading.id, markdown="late"))
+    assert await room.documents.markdown("notes", schema=schema) == "**old**\n\n- new"
+
+
 def test_edit_of_a_deleted_document_is_reported(blocking_room):
     with pytest.raises(errors.DocumentNotFound), blocking_room.document("notes") as notes:
         blocking_room.documents.delete("notes")
