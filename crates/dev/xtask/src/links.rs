@@ -21,11 +21,10 @@ pub fn broken(root: &Path) -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// Returns the targets of `[text](target)` links, except external URLs and links in code blocks.
+/// Returns the targets of `[text](target)` links, except external URLs and links in code.
 fn local_links(text: &str) -> Vec<&str> {
     let mut links = Vec::new();
-    for line in lines_outside_code_blocks(text) {
-        let mut rest = line;
+    for mut rest in lines_outside_code_blocks(text).flat_map(|line| line.split('`').step_by(2)) {
         while let Some((_, after)) = rest.split_once("](") {
             let Some((target, behind)) = after.split_once(')') else { break };
             let target = target.split_whitespace().next().unwrap_or_default();
@@ -76,9 +75,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn external_links_and_links_in_code_blocks_are_ignored() {
-        let text =
-            "see [a](a.md) and [b](https://b.example/x) or [c](c.md#part \"title\")\n```\n[d](d.md)\n```\n[e](#e)";
+    fn external_links_and_links_in_code_are_ignored() {
+        let text = "see [a](a.md) and [b](https://b.example/x) or [c](c.md#part \"title\")\n```\n[d](d.md)\n```\n[`e`](#e) `[f](f)`";
         assert_eq!(local_links(text), ["a.md", "c.md#part", "#e"]);
     }
 
