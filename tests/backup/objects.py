@@ -70,7 +70,7 @@ def main():
 
     fetch(f"{ORIGINAL}/v1/rooms/doomed/files/big", "PUT", DELETED)
     with suspended_backup():
-        api(ORIGINAL, "doomed", "DELETE")
+        api(ORIGINAL, "doomed?purge=true", "DELETE")
         until(lambda: "objects stay while a backup runs" in log("worker"))
     assert data("backup prune --keep-last 1")["deleted_parts"] > 0
     assert len(DELETED) < data("backup verify")["written_bytes"] < len(DELETED) + (64 << 10)

@@ -116,7 +116,7 @@ def start_original(count, shards):
     start("gateway", "exec conclave gateway --listen 127.0.0.1:7080")
     start("worker", "exec conclave worker")
     until(lambda: "following all shards" in log("worker"))
-    ENVIRONMENT["CONCLAVE_TOKEN"] = conclave("token create --name ada --scope admin --scope keys --scope secrets")
+    ENVIRONMENT["CONCLAVE_TOKEN"] = conclave("token create --name ada --scope admin --scope keys --scope secrets --scope purge")
     until(lambda: api(ORIGINAL, "lab", "POST", {}))
     return hosts
 
