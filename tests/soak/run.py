@@ -10,7 +10,6 @@ from pathlib import Path
 import processes
 from backups import Backups
 from deployment import Deployment
-from features import FEATURES
 from harness import Node
 from kills import Kills
 from ledger import Period
@@ -18,6 +17,8 @@ from load import STEP_SECONDS, Failures, Load, is_set_within
 from project import Project
 from report import Results
 from samples import Samples
+
+from features import FEATURES
 
 PROJECTS = ("red", "green", "blue")
 #: The share of the run that each of the two phases with kills takes.
