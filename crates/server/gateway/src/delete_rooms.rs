@@ -50,7 +50,7 @@ fn check(claims: &Claims, prefix: &str) -> Result<(), ApiError> {
     }
     let wanted = AccessibleRooms::Matching { prefix: prefix.to_owned(), excluded: Default::default() };
     claims.rooms.narrow(wanted).map(drop).ok_or_else(|| {
-        let message = format!("name_prefix is {prefix}, but the token covers only {}: use a longer one", claims.rooms);
+        let message = format!("name_prefix is {prefix}: choose one within {}, which the token covers", claims.rooms);
         ApiError { message, ..ApiError::scope_missing("a grant for these rooms") }.with("field", "name_prefix")
     })
 }
