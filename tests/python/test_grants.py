@@ -36,7 +36,8 @@ def test_token_for_a_pattern_of_rooms_covers_only_those(tenant, platform):
     token = platform.sh(f"conclave token create --project {tenant.name} --name ada --room 'chat-*'")
     tenant("POST rooms/chat-1", None, token)
     tenant("GET rooms/chat-1/schedules", None, token)
-    assert [tenant.status(token, f"GET rooms{path}") for path in ("", "/lab", "/-/schedules")] == [403] * 3
+    assert [tenant.status(token, f"GET rooms{path}") for path in ("/lab", "/-/schedules")] == [403] * 2
+    assert [room["name"] for room in tenant("GET rooms", None, token)["rooms"]] == ["rooms/chat-1"]
 
 
 def test_scope_read_reads_all_data_and_leaves_other_scopes_writable(tenant):

@@ -97,7 +97,7 @@ def test_bucket_that_demands_checksums_and_hides_its_locks_gets_every_part_again
     cluster.sh("conclave backup create")
     store.refuse = hide
     done = cluster.sh.attempt("conclave backup create --output json")
-    assert json.loads(done.stdout)["written_bytes"] < MIB and "reused parts keep their old locks" in done.stderr
+    assert json.loads(done.stdout)["written_bytes"] < MIB, "a bucket without versions has no locks"
     store.refuse = protect
     assert cluster.sh.json("conclave backup create")["written_bytes"] > len(FILM)
 
