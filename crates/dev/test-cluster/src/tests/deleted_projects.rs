@@ -217,3 +217,21 @@ async fn lock_refuses_the_deletion_and_only_an_operator_changes_it_or_the_bound(
     assert_eq!(cluster.get("projects").await?["projects"][1], Value::Null);
     Ok(())
 }
+
+#[tokio::test]
+async fn erasure_that_the_deletion_of_its_project_overtakes_is_held_for_the_return() -> Result<()> {
+    let mut cluster = TestCluster::start().await?;
+    cluster.open_shop("first").await?;
+    run_for(SECOND).await;
+    cluster.workers.remove(0).stop().await?;
+    cluster.in_shop("DELETE rooms/lab?purge=true", Value::Null).await?;
+    cluster.must("DELETE projects/shop", Value::Null).await?;
+    assert!(!cluster.stores("room.purged"));
+    cluster.add_worker()?;
+    cluster.wait_for_trash(&["STATE_KEPT"]).await?;
+    until("the held event", async || {
+        ensure!(cluster.stores("room.purged"));
+        Ok(())
+    })
+    .await
+}
