@@ -165,7 +165,10 @@ async fn revoked_participant_is_refused_until_restored(fixture: &mut Fixture) ->
 async fn deleting_the_provider_ends_an_open_stream(fixture: &mut Fixture) -> Result<()> {
     let token = fixture.staff_token("RS256", "ada").await?;
     let stream = open_stream(fixture, &token).await?;
-    fixture.operator.delete_identity_provider(DeleteIdentityProviderRequest { name: SERVICES.into() }).await?;
+    fixture
+        .operator
+        .delete_identity_provider(DeleteIdentityProviderRequest { name: SERVICES.into(), etag: String::new() })
+        .await?;
     expect_revocation(stream).await?;
     assert_eq!(fixture.refusal(&token).await?, Some(TokenInvalid));
     Ok(())

@@ -57,7 +57,7 @@ async fn run_session() -> Result<()> {
     let limits =
         Quota { requests_per_second: Some(20), connections: Some(1), stored_bytes: Some(5_000), ..Default::default() };
     let quota = Some(Quota { subject: ROOM.into(), ..limits });
-    operator.call(PutQuotaRequest { parent: "projects/default".into(), quota }).await?;
+    operator.call(PutQuotaRequest { parent: "projects/default".into(), quota, etag: String::new() }).await?;
     ensure!(requests(&operator).await? == before, "managing a project is billed");
     let refusal = Session::open(&client, ROOM).await.err().context("a second session was opened")?;
     ensure!(refusal.reason == Some(ErrorReason::QuotaExceeded) && refusal.metadata["field"] == "connections");

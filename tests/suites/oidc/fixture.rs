@@ -39,7 +39,11 @@ impl Fixture {
         let token = conclave_access::operator_token(&table, &CLUSTER_TOKEN.parse()?, now);
         let operator = Client::connect(&cluster.address(), &token).await?;
         for settings in [services(&provider.issuer), people(&provider.issuer)] {
-            let request = PutIdentityProviderRequest { name: settings.name.clone(), identity_provider: Some(settings) };
+            let request = PutIdentityProviderRequest {
+                name: settings.name.clone(),
+                identity_provider: Some(settings),
+                etag: String::new(),
+            };
             // Retry, because the gateway may learn of the cluster's new feature level a moment after the hosts.
             let put = || async { Ok(operator.put_identity_provider(request.clone()).await?) };
             conclave_workload::patience::eventually("a stored provider", put).await?;

@@ -79,7 +79,7 @@ impl Fixture {
     async fn set_period(&self, period: Duration) -> Result<()> {
         let settings = Some(v1::ProjectSettings { trash_period: Some(period.try_into()?), ..Default::default() });
         let name = format!("projects/{PROJECT}");
-        self.operator.call(v1::UpdateProjectRequest { name, settings, update_mask: None }).await?;
+        self.operator.call(v1::UpdateProjectRequest { name, settings, update_mask: None, etag: String::new() }).await?;
         eventually("the period", || async {
             let name = format!("{LAB}/files/probe");
             self.client.call(v1::PutFileRequest { name: name.clone(), ..Default::default() }).await?;

@@ -33,7 +33,7 @@ impl PoolSettings {
 
     /// Returns the names of the settings that are set.
     pub fn set_fields(&self) -> Vec<String> {
-        let PoolSettings { name: _, max_attempts, backoff, max_backoff, concurrency, per_group, per_second } = self;
+        let PoolSettings { max_attempts, backoff, max_backoff, concurrency, per_group, per_second, .. } = self;
         let are_set = [
             max_attempts.is_some(),
             backoff.is_some(),

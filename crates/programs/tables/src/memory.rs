@@ -80,6 +80,7 @@ fn list(store: &mut Store, request: v1::ListMemoriesRequest) -> Result<v1::ListM
 fn delete(store: &mut Store, request: v1::DeleteMemoryRequest) -> Result<v1::DeleteMemoryResponse> {
     if !request.allow_missing || store.head(&key(&request.name)?).is_some() {
         let key = existing_key(store, &request.name)?;
+        store.check_etag(&key, &request.etag)?;
         let (kind, path) = (v1::TrashKind::Memory.into(), name_of(Family::Memory, &request.name)?.into());
         store.discard(&key, Discard { kind, path, branch: String::new(), purge: request.purge })?;
     }
@@ -141,6 +142,7 @@ fn describe(name: String, head: &Head) -> v1::Memory {
     v1::Memory {
         name,
         size_bytes: head.size_bytes,
+        etag: crate::store::etag(head),
         create_time: Some(timestamp(head.create_time_ms)),
         datasets: Vec::new(),
     }

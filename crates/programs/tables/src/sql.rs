@@ -102,6 +102,7 @@ fn list(store: &mut Store, request: v1::ListDatabasesRequest) -> Result<v1::List
 
 fn delete(store: &mut Store, request: v1::DeleteDatabaseRequest) -> Result<v1::DeleteDatabaseResponse> {
     let (kind, path) = (v1::TrashKind::Database.into(), name_of(Family::Sql, &request.name)?.into());
+    store.check_etag(&key_of(&request.name)?, &request.etag)?;
     store.discard(&key_of(&request.name)?, Discard { kind, path, branch: String::new(), purge: request.purge })?;
     Ok(v1::DeleteDatabaseResponse::default())
 }
@@ -122,6 +123,7 @@ fn describe(resource: &str, head: &Head) -> v1::Database {
     v1::Database {
         name: format!("rooms/{}/{}", resource.split('/').nth(1).unwrap_or_default(), head.key),
         size_bytes: head.size_bytes,
+        etag: crate::store::etag(head),
         create_time: Some(timestamp(Timestamp(head.create_time_ms))),
     }
 }

@@ -4,6 +4,7 @@
 
 mod caller;
 mod database;
+mod etags;
 mod math;
 mod parking;
 mod record;
@@ -27,6 +28,7 @@ use conclave_proto::internal::v1::Discard;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
 pub use database::Database;
+pub use etags::etag;
 use parking_lot::Mutex;
 pub use spools::Spool;
 pub use transaction::Changes;

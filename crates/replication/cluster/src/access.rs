@@ -4,6 +4,7 @@
 mod change;
 mod deletions;
 mod difference;
+mod etags;
 pub(crate) mod generations;
 mod later;
 mod revocations;

@@ -16,18 +16,19 @@ mod tokens;
 use conclave_auth::{AccessibleRooms, NEVER, RootKey};
 use conclave_cluster::access::{AccessRefusal, ChangeAccess};
 use conclave_cluster::{Applied, ClusterTable, ClusterToken, MetaCommand, MetaRefusal};
-use conclave_proto::internal::v1::change_access::Change;
+use conclave_proto::internal::v1::{self as wire, change_access::Change};
 use conclave_proto::methods::{Call, Kind, Method, Scope};
 use conclave_proto::status::ApiError;
 use conclave_proto::time::{ms_of_duration, timestamp};
-use conclave_proto::v1::ErrorReason;
-use conclave_types::{NameError, ProjectId, Timestamp};
+use conclave_proto::v1::{ErrorReason, UpdateProjectRequest};
+use conclave_types::{FeatureLevel, NameError, ProjectId, Timestamp};
 use prost::Message;
 
 use crate::signing_keys::check_project_exists;
 use crate::{Credential, Identity};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+const ETAG_LEVEL: FeatureLevel = FeatureLevel(5);
 
 /// Everything that a method of `ProjectService` needs besides its request.
 pub struct Context<'a> {
@@ -179,6 +180,24 @@ impl Context<'_> {
         };
         Ok((Some(command), table))
     }
+
+    /// The same for a change that applies only while its record has `etag`, unless that is empty.
+    fn change_if(
+        &self,
+        project: &ProjectId,
+        etag: String,
+        change: Change,
+    ) -> Result<(Option<MetaCommand>, ClusterTable), ApiError> {
+        if etag.is_empty() {
+            return self.change(project, change);
+        }
+        if self.table.feature_level < ETAG_LEVEL {
+            let needed = Method { name: "the field etag", feature_level: ETAG_LEVEL, ..UpdateProjectRequest::METHOD };
+            return Err(ApiError::not_yet_available(&needed, &[]));
+        }
+        let then = Some(Box::new(wire::ChangeAccess { change: Some(change), ..Default::default() }));
+        self.change(project, Change::Conditional(Box::new(wire::ConditionalChange { etag, then })))
+    }
 }
 
 fn api_error_from_refusal(refusal: MetaRefusal) -> ApiError {
@@ -195,6 +214,9 @@ fn api_error_from_refusal(refusal: MetaRefusal) -> ApiError {
         MetaRefusal::Access(
             AccessRefusal::NameTaken(_) | AccessRefusal::Restoring(_) | AccessRefusal::ProviderTakenSinceDeletion,
         ) => ApiError::new(ErrorReason::ConditionFailed, message),
+        MetaRefusal::Access(AccessRefusal::EtagMismatch) => {
+            ApiError::new(ErrorReason::ConditionFailed, message).with("field", "etag")
+        }
         MetaRefusal::Access(AccessRefusal::Full { what, limit }) => full(what, limit),
         _ => ApiError::internal("a change of credentials"),
     }

@@ -1,5 +1,6 @@
 //! Tests verification and management together, on a cluster table in memory.
 
+mod etags;
 mod makers;
 mod providers;
 mod quotas;

@@ -51,6 +51,7 @@ pub async fn samples(client: &Client, room: &str) -> Result<Vec<Sample>> {
         sample(request!(ConfigurePoolRequest { name: "pools/limited", settings: limits })).not_needing_existing_room(),
         sample(GetPoolSettingsRequest { name: "pools/limited".into() }).not_needing_existing_room(),
         sample(ListPoolSettingsRequest {}).not_needing_existing_room(),
-        sample(DeletePoolSettingsRequest { name: "pools/limited".into() }).not_needing_existing_room(),
+        sample(DeletePoolSettingsRequest { name: "pools/limited".into(), etag: String::new() })
+            .not_needing_existing_room(),
     ])
 }

@@ -230,7 +230,9 @@ impl Name {
     async fn delete(self, client: &Client, request_id: &str, purge: bool) -> Result<String> {
         let (name, request_id) = (self.resource(), request_id.to_owned());
         Ok(match self.0 {
-            TrashKind::Database => client.call(v1::DeleteDatabaseRequest { name, request_id, purge }).await?.trash_id,
+            TrashKind::Database => {
+                client.call(v1::DeleteDatabaseRequest { name, request_id, purge, etag: String::new() }).await?.trash_id
+            }
             TrashKind::Table => {
                 client.call(v1::DeleteTableRequest { name, request_id, purge, ..Default::default() }).await?.trash_id
             }

@@ -106,7 +106,7 @@ async fn deleting_frees_limits_that_a_return_needs(fixture: &Fixture) -> Result<
 
     let put_quota = async |stored_bytes| {
         let quota = Some(v1::Quota { subject: LAB.into(), stored_bytes: Some(stored_bytes), ..Default::default() });
-        fixture.operator.call(v1::PutQuotaRequest { parent: parent.clone(), quota }).await
+        fixture.operator.call(v1::PutQuotaRequest { parent: parent.clone(), quota, etag: String::new() }).await
     };
     put_quota(BYTES * 3 / 2).await?;
     // The name is taken, so a return that passes the quota changes nothing either.

@@ -198,7 +198,7 @@ async fn quota_of_storage_stops_appends_but_no_deletion() -> Result<()> {
     let owner = cluster.add_room("lab").await?;
     append(&owner, &vec![0; 200_000]).await?;
     let quota = Some(Quota { subject: "project".into(), stored_bytes: Some(100_000), ..Default::default() });
-    owner.call(PutQuotaRequest { parent: "projects/default".into(), quota }).await?;
+    owner.call(PutQuotaRequest { parent: "projects/default".into(), quota, etag: String::new() }).await?;
     let refusal =
         until("the refusal", async || append(&owner, b"").await.err().ok_or(anyhow::anyhow!("accepted"))).await?;
     assert_eq!(refusal.reason, Some(ErrorReason::QuotaExceeded));

@@ -30,7 +30,11 @@ pub async fn run(flags: &ClientFlags, command: PoolsCommand) -> Result<()> {
             return access_output::list(flags.output, &SETTING_COLUMNS, pools.iter().map(settings_record));
         }
         PoolsCommand::Reset { queue } => {
-            flags.connect().await?.call(v1::DeletePoolSettingsRequest { name: name(&queue) }).await?;
+            flags
+                .connect()
+                .await?
+                .call(v1::DeletePoolSettingsRequest { name: name(&queue), etag: String::new() })
+                .await?;
             Some(v1::PoolSettings { name: name(&queue), ..Default::default() })
         }
     };
@@ -54,6 +58,7 @@ fn change(given: ConfigurePoolArgs) -> Result<v1::ConfigurePoolRequest> {
         concurrency,
         per_group,
         per_second,
+        etag: String::new(),
     };
     let set = settings.set_fields();
     if let Some(both) = remove.iter().find(|field| set.contains(field)) {
@@ -62,11 +67,12 @@ fn change(given: ConfigurePoolArgs) -> Result<v1::ConfigurePoolRequest> {
     let paths = [set, remove].concat();
     ensure!(!paths.is_empty(), "nothing to change: add a setting, such as --concurrency 10");
     let update_mask = Some(prost_types::FieldMask { paths });
-    Ok(v1::ConfigurePoolRequest { name: name(&queue), settings: Some(settings), update_mask })
+    Ok(v1::ConfigurePoolRequest { name: name(&queue), settings: Some(settings), update_mask, etag: String::new() })
 }
 
 fn settings_record(settings: &v1::PoolSettings) -> Vec<Value> {
-    let v1::PoolSettings { name, max_attempts, backoff, max_backoff, concurrency, per_group, per_second } = settings;
+    let v1::PoolSettings { name, max_attempts, backoff, max_backoff, concurrency, per_group, per_second, .. } =
+        settings;
     let counts = [concurrency, per_group, per_second, max_attempts].map(|count| json!(count));
     let times = [backoff, max_backoff].map(|time| json!(time.as_ref().and_then(ms_of_duration)));
     [json!(name.strip_prefix("pools/"))].into_iter().chain(counts).chain(times).collect()

@@ -91,7 +91,12 @@ async fn update(
     paths: &[&str],
 ) -> Result<()> {
     let update_mask = Some(FieldMask { paths: paths.iter().map(ToString::to_string).collect() });
-    let request = v1::UpdateProjectRequest { name: project_name(name), settings: Some(settings), update_mask };
+    let request = v1::UpdateProjectRequest {
+        name: project_name(name),
+        settings: Some(settings),
+        update_mask,
+        etag: String::new(),
+    };
     show(output, client.call_with_retries(request).await?.project)
 }
 
@@ -111,7 +116,7 @@ fn show(output: Output, project: Option<v1::Project>) -> Result<()> {
 async fn list(client: &Client, output: Output) -> Result<()> {
     let projects = client.list_projects(v1::ListProjectsRequest {}).await?.projects;
     let record = |project: &v1::Project| {
-        let v1::Project { name, uuid, deleting, restoring, settings } = project;
+        let v1::Project { name, uuid, deleting, restoring, settings, .. } = project;
         let locked = settings.is_some_and(|settings| settings.locked);
         vec![json!(id(name)), json!(uuid), json!(deleting), json!(restoring), json!(locked)]
     };

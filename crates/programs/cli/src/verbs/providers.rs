@@ -21,7 +21,7 @@ pub async fn run(flags: &ProjectFlags, command: ProvidersCommand) -> Result<()> 
         ProvidersCommand::List => list(flags).await,
         ProvidersCommand::Delete { id } => {
             let project = ProjectClient::connect(flags).await?;
-            let request = v1::DeleteIdentityProviderRequest { name: provider_name(&project, &id) };
+            let request = v1::DeleteIdentityProviderRequest { name: provider_name(&project, &id), etag: String::new() };
             let existed = project.client.delete_identity_provider(request).await?.existed;
             access_output::one(flags.client.output, &["id", "deleted"], vec![json!(id), json!(existed)])
         }
@@ -35,8 +35,11 @@ async fn put(flags: &ProjectFlags, id: &str, path: &Path) -> Result<()> {
         super::notices::report_scopes(&rule.scopes);
     }
     let project = ProjectClient::connect(flags).await?;
-    let request =
-        v1::PutIdentityProviderRequest { name: provider_name(&project, id), identity_provider: Some(settings) };
+    let request = v1::PutIdentityProviderRequest {
+        name: provider_name(&project, id),
+        identity_provider: Some(settings),
+        etag: String::new(),
+    };
     let stored = project.client.put_identity_provider(request).await?.identity_provider;
     let stored = stored.context("the answer has no identity provider")?;
     match flags.client.output {

@@ -65,9 +65,9 @@ async fn quota(client: &Client, parent: String, command: QuotaCommand, output: O
     };
     if let Some(quota) = changed {
         if limits(&quota) == [None; 7] {
-            client.call(v1::DeleteQuotaRequest { parent, subject: quota.subject }).await?;
+            client.call(v1::DeleteQuotaRequest { parent, subject: quota.subject, etag: String::new() }).await?;
         } else {
-            client.call(v1::PutQuotaRequest { parent, quota: Some(quota) }).await?;
+            client.call(v1::PutQuotaRequest { parent, quota: Some(quota), etag: String::new() }).await?;
         }
     }
     let columns = [
@@ -171,6 +171,7 @@ async fn list_events(client: &Client, project: String, filter: AuditFilter, outp
         kind: filter.kind.unwrap_or_default(),
         participant: filter.participant.unwrap_or_default(),
         resource: filter.resource.unwrap_or_default(),
+        search: filter.search,
     };
     let mut events = Vec::new();
     loop {

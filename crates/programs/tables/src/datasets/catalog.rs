@@ -104,6 +104,7 @@ pub fn delete(store: &mut Store, request: DeleteTableRequest) -> Result<DeleteTa
     let address = Address::of_resource(&request.name, &request.branch)?;
     if !request.allow_missing || address.head(store).is_ok() {
         address.head(store)?;
+        store.check_etag(&address.key(), &request.etag)?;
         store.discard(&address.key(), Discard { purge: request.purge, ..address.discard() })?;
     }
     Ok(DeleteTableResponse::default())
@@ -160,5 +161,6 @@ fn start_over(table: &Table, change: &mut Change, schema: &Schema) -> Result<()>
 
 fn summary(name: String, head: &Head) -> v1::Table {
     let create_time = Some(timestamp(Timestamp(head.create_time_ms)));
-    v1::Table { name, uid: uid(head.id), size_bytes: head.size_bytes, create_time, ..Default::default() }
+    let etag = crate::store::etag(head);
+    v1::Table { name, uid: uid(head.id), etag, size_bytes: head.size_bytes, create_time, ..Default::default() }
 }

@@ -122,6 +122,7 @@ impl Store {
             record::write_changes(&wal, records, progress)?;
             database.checkpoint()?;
             head.log_bytes += records.stream_position()? - start;
+            head.writes += u64::from(self.has_level_5());
         }
         let record_bytes = records.stream_position()? - start;
         if record_bytes > 0 {

@@ -40,6 +40,30 @@ fn query(room: &mut TestRoom, branch: &str, sql: &str) -> String {
 }
 
 #[test]
+fn etag_changes_with_each_write_and_life_but_not_with_a_snapshot() {
+    let mut room = room_with_deleted_database();
+    let create = v1::CreateDatabaseRequest { name: DATABASE.into(), ..Default::default() };
+    let get = v1::GetDatabaseRequest { name: DATABASE.into() };
+    let etag_of = |room: &mut TestRoom| room.call(get.clone()).unwrap().database.unwrap().etag;
+    let delete = |room: &mut TestRoom, etag: &str| {
+        let request = v1::DeleteDatabaseRequest { name: DATABASE.into(), etag: etag.into(), ..Default::default() };
+        room.call(request).err().map(|error| error.0.reason)
+    };
+    room.call(create.clone()).unwrap();
+    let empty = etag_of(&mut room);
+    let statements = vec![v1::SqlStatement { sql: "CREATE TABLE t (n)".into(), ..Default::default() }];
+    room.call(v1::ExecuteSqlRequest { name: DATABASE.into(), statements, ..Default::default() }).unwrap();
+    assert_eq!(delete(&mut room, &empty), Some(ErrorReason::ConditionFailed));
+
+    let written = etag_of(&mut room);
+    let (_, changes) = room.store.snapshot("databases/d").unwrap();
+    room.commit(changes);
+    assert_eq!(delete(&mut room, &written), None);
+    room.call(create).unwrap();
+    assert_eq!(delete(&mut room, &empty), Some(ErrorReason::ConditionFailed));
+}
+
+#[test]
 fn return_loads_nothing_and_needs_a_free_valid_name_and_happens_once() {
     let mut room = room_with_deleted_database();
     room.call(v1::CreateDatabaseRequest { name: DATABASE.into(), ..Default::default() }).unwrap();

@@ -14,8 +14,8 @@ use conclave_types::{FeatureLevel, ProjectId, Timestamp};
 
 use super::{
     Access, PROJECT_QUOTA, ProjectAccess, Revocation, SEPARATE_ACCESS_LEVEL, STARTING_QUOTA, STARTING_QUOTA_LEVEL,
-    cluster_project, deletions, is_key_of_request, is_revoked_or_expired, revocation_in_room, revoked_token_from_wire,
-    settings, shared_space,
+    cluster_project, deletions, etags, is_key_of_request, is_revoked_or_expired, revocation_in_room,
+    revoked_token_from_wire, settings, shared_space,
 };
 use crate::apply::MetaRefusal;
 use crate::table::{ClusterTable, KeyId, TableError, wire::project};
@@ -63,6 +63,8 @@ pub enum AccessRefusal {
     Restoring(ProjectId),
     #[error("another project has taken the issuer and audience of an identity provider: restore without the keys")]
     ProviderTakenSinceDeletion,
+    #[error("the record has changed since this etag was read: read it again")]
+    EtagMismatch,
     #[error("the limit of {limit} {what} is reached")]
     Full { what: &'static str, limit: usize },
 }
@@ -89,6 +91,9 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
     }
     if matches!(change, Change::Deletion(_) | Change::Settings(_)) && table.feature_level < SEPARATE_ACCESS_LEVEL {
         return Err(TableError::new("feature_level", "must be at least 5 for this change").into());
+    }
+    if let Change::Conditional(conditional) = change {
+        return etags::apply(table, command, conditional);
     }
     if let Change::Deletion(change) = change {
         return deletions::apply(table, project, *now, change);
@@ -163,7 +168,7 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         }
         Change::Pool(pool) => change_pool(&mut access, pool),
         Change::Settings(change) => settings::apply(&mut access, change),
-        Change::Deletion(_) => unreachable!("handled above"),
+        Change::Deletion(_) | Change::Conditional(_) => unreachable!("handled above"),
         Change::PutProvider(provider) => put_provider(&table.access, &mut access, project, provider)?,
         Change::DeleteProvider(id) => drop(access.providers.remove(id)),
         Change::PutQuota(_) | Change::DeleteQuota(_) if table.feature_level < FeatureLevel(3) => {

@@ -1,5 +1,6 @@
 //! Changes, reads and removes the settings of a project's pools.
 
+use conclave_cluster::access::ProjectAccess;
 use conclave_proto::internal::v1::ChangePool;
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::methods::Scope;
@@ -32,20 +33,24 @@ pub(super) fn authorize(ctx: &Context<'_>, scope: Scope) -> Result<(), ApiError>
 
 pub(super) fn configure(ctx: &Context<'_>, request: v1::ConfigurePoolRequest) -> Result<Plan, ApiError> {
     let (queue, project) = (parse_pool(&request.name)?, &ctx.caller.claims.project);
-    let settings = PoolSettings { name: request.name, ..request.settings.unwrap_or_default() };
+    let settings = PoolSettings { name: request.name, etag: String::new(), ..request.settings.unwrap_or_default() };
     check_values(&settings)?;
     let fields = fields_to_change(&settings, request.update_mask.unwrap_or_default().paths)?;
-    let (command, table) = ctx.change(project, Change::Pool(ChangePool { settings: Some(settings), fields }))?;
-    Ok(Plan::new(command, v1::ConfigurePoolResponse { settings: Some(table.access.of(project).pool(&queue)) }))
+    let (command, table) =
+        ctx.change_if(project, request.etag, Change::Pool(ChangePool { settings: Some(settings), fields }))?;
+    let access = table.access.of(project);
+    Ok(Plan::new(command, v1::ConfigurePoolResponse { settings: Some(with_etag(access, access.pool(&queue))) }))
 }
 
 pub(super) fn get(ctx: &Context<'_>, request: v1::GetPoolSettingsRequest) -> Result<Plan, ApiError> {
-    let settings = ctx.table.access.of(&ctx.caller.claims.project).pool(&parse_pool(&request.name)?);
+    let access = ctx.table.access.of(&ctx.caller.claims.project);
+    let settings = with_etag(access, access.pool(&parse_pool(&request.name)?));
     Ok(Plan::new(None, v1::GetPoolSettingsResponse { settings: Some(settings) }))
 }
 
 pub(super) fn list(ctx: &Context<'_>, _: v1::ListPoolSettingsRequest) -> Result<Plan, ApiError> {
-    let settings = ctx.table.access.of(&ctx.caller.claims.project).pools.values().cloned().collect();
+    let access = ctx.table.access.of(&ctx.caller.claims.project);
+    let settings = access.pools.values().map(|settings| with_etag(access, settings.clone())).collect();
     Ok(Plan::new(None, v1::ListPoolSettingsResponse { settings }))
 }
 
@@ -53,8 +58,12 @@ pub(super) fn delete(ctx: &Context<'_>, request: v1::DeletePoolSettingsRequest) 
     parse_pool(&request.name)?;
     let settings = Some(PoolSettings { name: request.name, ..Default::default() });
     let change = ChangePool { settings, fields: PoolSettings::FIELDS.map(Into::into).into() };
-    let (command, _) = ctx.change(&ctx.caller.claims.project, Change::Pool(change))?;
+    let (command, _) = ctx.change_if(&ctx.caller.claims.project, request.etag, Change::Pool(change))?;
     Ok(Plan::new(command, v1::DeletePoolSettingsResponse {}))
+}
+
+fn with_etag(access: &ProjectAccess, settings: PoolSettings) -> PoolSettings {
+    PoolSettings { etag: access.pool_etag(&settings.name), ..settings }
 }
 
 fn fields_to_change(settings: &PoolSettings, mask: Vec<String>) -> Result<Vec<String>, ApiError> {

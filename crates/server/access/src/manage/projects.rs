@@ -5,7 +5,6 @@ use conclave_auth::api_key::project_uuid;
 use conclave_cluster::access::AccessRefusal;
 use conclave_cluster::{ClusterTable, MetaCommand};
 use conclave_proto::status::ApiError;
-use conclave_proto::time::duration_of_ms;
 use conclave_proto::v1::{self, CredentialKind};
 use conclave_types::limits::MAX_PROJECTS;
 use conclave_types::{FeatureLevel, ProjectId};
@@ -108,10 +107,7 @@ pub(super) fn describe(table: &ClusterTable, project: &ProjectId) -> v1::Project
         uuid: project_uuid(project).to_string(),
         deleting: access.deleting && !restoring,
         restoring,
-        settings: Some(v1::ProjectSettings {
-            locked: access.locked,
-            trash_period: Some(duration_of_ms(access.trash.period_ms())),
-            trash_max_bytes: access.trash.max_bytes,
-        }),
+        settings: Some(access.settings()),
+        etag: access.settings_etag(),
     }
 }

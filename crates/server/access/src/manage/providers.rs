@@ -19,7 +19,7 @@ pub(super) fn put(ctx: &Context<'_>, request: v1::PutIdentityProviderRequest) ->
     let (project, id) = ctx.child(&request.name, COLLECTION)?;
     let settings =
         request.identity_provider.ok_or_else(|| ApiError::field_invalid("identity_provider", "must be set"))?;
-    let mut settings = v1::IdentityProvider { name: request.name, ..without_guard(&settings) };
+    let mut settings = v1::IdentityProvider { name: request.name, etag: String::new(), ..without_guard(&settings) };
     if settings.encoded_len() > MAX_SETTINGS_BYTES {
         return Err(ApiError::too_large("identity_provider", MAX_SETTINGS_BYTES, settings.encoded_len()));
     }
@@ -32,8 +32,9 @@ pub(super) fn put(ctx: &Context<'_>, request: v1::PutIdentityProviderRequest) ->
     }
     let stored = ctx.table.access.of(&project).providers.get(&id);
     settings.participant_prefix = prefix_to_store(&settings, stored.map(AsRef::as_ref));
-    let record = ProviderRecord { id, settings: Some(settings.clone()) };
-    let (command, _) = ctx.change(&project, Change::PutProvider(record))?;
+    let record = ProviderRecord { id: id.clone(), settings: Some(settings.clone()) };
+    let (command, table) = ctx.change_if(&project, request.etag, Change::PutProvider(record))?;
+    settings.etag = table.access.of(&project).provider_etag(&id);
     Ok(Plan::new(command, v1::PutIdentityProviderResponse { identity_provider: Some(settings) }))
 }
 
@@ -44,12 +45,14 @@ pub(super) fn delete(ctx: &Context<'_>, request: v1::DeleteIdentityProviderReque
         ctx.check_operator()?;
     }
     let existed = present.is_some();
-    let (command, _) = ctx.change(&project, Change::DeleteProvider(id))?;
+    let (command, _) = ctx.change_if(&project, request.etag, Change::DeleteProvider(id))?;
     Ok(Plan::new(command, v1::DeleteIdentityProviderResponse { existed }))
 }
 
 pub(super) fn list(ctx: &Context<'_>, request: v1::ListIdentityProvidersRequest) -> Result<Plan, ApiError> {
-    let providers = &ctx.table.access.of(&ctx.project(&request.parent)?).providers;
-    let identity_providers = providers.values().map(|settings| without_guard(settings.as_ref())).collect();
+    let access = ctx.table.access.of(&ctx.project(&request.parent)?);
+    let identity_providers = (access.providers.iter())
+        .map(|(id, settings)| v1::IdentityProvider { etag: access.provider_etag(id), ..without_guard(settings) })
+        .collect();
     Ok(Plan::new(None, v1::ListIdentityProvidersResponse { identity_providers }))
 }

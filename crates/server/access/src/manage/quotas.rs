@@ -14,7 +14,8 @@ use super::{Context, Plan, parse_name_field};
 const NEW_PROJECTS: &str = "projects/-";
 
 pub(super) fn put(ctx: &Context<'_>, request: v1::PutQuotaRequest) -> Result<Plan, ApiError> {
-    let quota = v1::Quota { update_time: Some(timestamp(ctx.now)), ..request.quota.unwrap_or_default() };
+    let update_time = Some(timestamp(ctx.now));
+    let quota = v1::Quota { update_time, etag: String::new(), ..request.quota.unwrap_or_default() };
     let (project, subject) = find_place(ctx, &request.parent, "quota.subject", &quota.subject)?;
     check_limits(&quota)?;
     let needed =
@@ -22,23 +23,27 @@ pub(super) fn put(ctx: &Context<'_>, request: v1::PutQuotaRequest) -> Result<Pla
     if has_budget(&quota) && ctx.table.feature_level < needed.feature_level {
         return Err(ApiError::not_yet_available(&needed, &[]));
     }
-    let (command, _) = ctx.change(&project, Change::PutQuota(v1::Quota { subject, ..quota.clone() }))?;
+    let stored = v1::Quota { subject: subject.clone(), ..quota.clone() };
+    let (command, table) = ctx.change_if(&project, request.etag, Change::PutQuota(stored))?;
+    let quota = v1::Quota { etag: table.access.of(&project).quota_etag(&subject), ..quota };
     Ok(Plan::new(command, v1::PutQuotaResponse { quota: Some(quota) }))
 }
 
 pub(super) fn delete(ctx: &Context<'_>, request: v1::DeleteQuotaRequest) -> Result<Plan, ApiError> {
     let (project, subject) = find_place(ctx, &request.parent, "subject", &request.subject)?;
-    let (command, _) = ctx.change(&project, Change::DeleteQuota(subject))?;
+    let (command, _) = ctx.change_if(&project, request.etag, Change::DeleteQuota(subject))?;
     Ok(Plan::new(command, v1::DeleteQuotaResponse {}))
 }
 
 pub(super) fn list(ctx: &Context<'_>, request: v1::ListQuotasRequest) -> Result<Plan, ApiError> {
     let quotas = if request.parent == NEW_PROJECTS {
         ctx.check_operator()?;
-        Vec::from_iter(ctx.table.access.starting_quota())
+        let etag = ctx.table.access.of(&cluster_project()).quota_etag(STARTING_QUOTA);
+        Vec::from_iter(ctx.table.access.starting_quota().map(|quota| v1::Quota { etag, ..quota }))
     } else {
-        let stored = ctx.table.access.of(&project(ctx, &request.parent)?).quotas.values();
-        stored.filter(|quota| quota.subject != STARTING_QUOTA).cloned().collect()
+        let access = ctx.table.access.of(&project(ctx, &request.parent)?);
+        let stored = access.quotas.values().filter(|quota| quota.subject != STARTING_QUOTA);
+        stored.map(|quota| v1::Quota { etag: access.quota_etag(&quota.subject), ..quota.clone() }).collect()
     };
     Ok(Plan::new(None, v1::ListQuotasResponse { quotas }))
 }

@@ -19,7 +19,7 @@ pub(super) fn update(ctx: &Context<'_>, request: v1::UpdateProjectRequest) -> Re
         ctx.check_operator()?;
     }
     let (command, table) =
-        ctx.change(&project, Change::Settings(ChangeSettings { settings: Some(settings), fields }))?;
+        ctx.change_if(&project, request.etag, Change::Settings(ChangeSettings { settings: Some(settings), fields }))?;
     Ok(Plan::new(command, v1::UpdateProjectResponse { project: Some(projects::describe(&table, &project)) }))
 }
 

@@ -30,7 +30,11 @@ fn settings() -> v1::IdentityProvider {
 }
 
 async fn put(scene: &mut Scene, settings: v1::IdentityProvider) -> Result<(), ErrorReason> {
-    let request = v1::PutIdentityProviderRequest { name: settings.name.clone(), identity_provider: Some(settings) };
+    let request = v1::PutIdentityProviderRequest {
+        name: settings.name.clone(),
+        identity_provider: Some(settings),
+        etag: String::new(),
+    };
     scene.call(&scene.operator(), request).await.map(drop)
 }
 
@@ -52,7 +56,8 @@ async fn guard_of_a_released_command_line_is_not_stored() {
         put(&mut scene, sent).await.unwrap();
         assert_eq!(scene.table.access.provider(ISSUER, "app").unwrap().2.rules.len(), 1);
         let request = v1::ListIdentityProvidersRequest { parent: DEMO.into() };
-        assert_eq!(scene.call(&scene.operator(), request).await.unwrap().identity_providers, [settings()]);
+        let listed = scene.call(&scene.operator(), request).await.unwrap().identity_providers;
+        assert_eq!(listed, [v1::IdentityProvider { etag: listed[0].etag.clone(), ..settings() }]);
     }
 }
 
@@ -116,9 +121,13 @@ async fn rules_grant_project_and_operator_and_only_operators_change_them() {
             let create = v1::CreateApiKeyRequest { parent: DEMO.into(), operator, ..Default::default() };
             assert_eq!(scene.call(&token, create).await.is_ok(), is_allowed, "{name}");
         }
-        let replace = v1::PutIdentityProviderRequest { name: settings().name, identity_provider: Some(with_ranks()) };
+        let replace = v1::PutIdentityProviderRequest {
+            name: settings().name,
+            identity_provider: Some(with_ranks()),
+            etag: String::new(),
+        };
         assert_eq!(scene.call(&token, replace).await.is_ok(), operates, "{name}");
-        let delete = v1::DeleteIdentityProviderRequest { name: settings().name };
+        let delete = v1::DeleteIdentityProviderRequest { name: settings().name, etag: String::new() };
         assert_eq!(scene.call(&token, delete).await.is_ok(), operates, "{name}");
     }
     assert!(Rights::from_scopes(&["project"]).is_err() && Rights::from_scopes(&["operator"]).is_err());

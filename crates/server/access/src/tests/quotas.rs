@@ -6,11 +6,11 @@ const NEW: &str = "projects/-";
 
 fn put(subject: &str, connections: u64) -> v1::PutQuotaRequest {
     let quota = v1::Quota { subject: subject.into(), connections: Some(connections), ..Default::default() };
-    v1::PutQuotaRequest { parent: NEW.into(), quota: Some(quota) }
+    v1::PutQuotaRequest { parent: NEW.into(), quota: Some(quota), etag: String::new() }
 }
 
 fn delete() -> v1::DeleteQuotaRequest {
-    v1::DeleteQuotaRequest { parent: NEW.into(), subject: "project".into() }
+    v1::DeleteQuotaRequest { parent: NEW.into(), subject: "project".into(), etag: String::new() }
 }
 
 impl Scene {

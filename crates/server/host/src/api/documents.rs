@@ -1,11 +1,12 @@
 //! Handlers of `DocumentService`.
 
 use conclave_document::Change;
+use conclave_proto::methods::Call;
 use conclave_proto::v1;
 use conclave_room::Outcome;
 use conclave_room::operation::{DeleteDocument, RenameDocument};
-use conclave_types::DocumentPath;
 use conclave_types::limits::MAX_AWARENESS_BYTES;
+use conclave_types::{DocumentPath, FeatureLevel, Revision};
 
 use super::context::Context;
 use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, read, write};
@@ -203,6 +204,10 @@ impl Handler for v1::DeleteDocumentRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
+        let if_revision = (self.if_revision > 0).then_some(Revision(self.if_revision));
+        if if_revision.is_some() && ctx.shard.feature_level() < FeatureLevel(5) {
+            return Err(Fault::not_yet_available(&Self::METHOD, &[]));
+        }
         let mut trash = super::trash::terms(ctx, self.purge)?;
         if let Some(terms) = &mut trash {
             let (tables, shard) = (ctx.shard.snapshot_tables(), ctx.shard.id());
@@ -210,7 +215,7 @@ impl Handler for v1::DeleteDocumentRequest {
             let size = found.map(|found| conclave_room::read::document_size(&tables, shard, ctx.room, &found));
             terms.size_bytes = size.transpose().map_err(broken)?.unwrap_or_default();
         }
-        write(DeleteDocument { room: ctx.room, path, trash }, |ctx, outcome| match outcome {
+        write(DeleteDocument { room: ctx.room, path, trash, if_revision }, |ctx, outcome| match outcome {
             Outcome::DocumentDeleted { revision } => {
                 let trash_id = super::trash::id_of_deletion(&ctx.shard, ctx.room, revision);
                 Ok(v1::DeleteDocumentResponse { revision: revision.0, trash_id })

@@ -180,12 +180,19 @@ impl Rare for DeleteDocument {
             room: self.room.number.0,
             document: self.path.to_string(),
             trash,
+            if_revision: self.if_revision.unwrap_or_default().0,
         }
     }
 
     fn from_message(message: Self::Message) -> Decoded<Self> {
         let trash = message.trash.map(trash::terms_from_message).transpose()?.map(Box::new);
-        Ok(DeleteDocument { room: room_uid(message.slot, message.room)?, path: message.document.parse()?, trash })
+        let if_revision = (message.if_revision > 0).then_some(Revision(message.if_revision));
+        Ok(DeleteDocument {
+            room: room_uid(message.slot, message.room)?,
+            path: message.document.parse()?,
+            trash,
+            if_revision,
+        })
     }
 }
 

@@ -227,7 +227,7 @@ fn encoding_of_document_and_room_operations_is_stable() {
             update: Bytes::from_static(&[1, 2]),
         }),
         Operation::RenameDocument(RenameDocument { room, from: path(), to: "c".parse().expect("a valid path") }),
-        Operation::DeleteDocument(DeleteDocument { room, path: path(), trash: None }),
+        Operation::DeleteDocument(DeleteDocument { room, path: path(), trash: None, if_revision: None }),
         Operation::PostMessage(PostMessage { room, sender: ada, message: Bytes::from_static(&[3]) }),
         Operation::UpdateRoom(UpdateRoom {
             room,

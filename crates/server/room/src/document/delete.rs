@@ -5,7 +5,7 @@
 //! stores the timer's deadline, so that the timer can be found and cancelled if the whole room is deleted. Each replica
 //! removes its own copy of the document's content independently ([`crate::local::sweep`]).
 
-use conclave_types::{DocumentNumber, DocumentPath, RoomUid, Timestamp};
+use conclave_types::{DocumentNumber, DocumentPath, Revision, RoomUid, Timestamp};
 
 use super::changes::{self, PathChange};
 use super::{Document, former};
@@ -14,7 +14,7 @@ use crate::codec::{Reader, Record, Writer, damaged};
 use crate::keys::Due;
 use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{Effect, Outcome, TableError, TableReads, Tables, TrashTerms};
+use crate::{Effect, Outcome, Refusal, TableError, TableReads, Tables, TrashTerms};
 
 /// Maximum number of a deleted document's records (Yjs clocks and saved versions) that one `Advance` command removes.
 /// An `Advance` runs the due timers, and usually may change 512 records. This limit leaves a quarter of those for other
@@ -47,6 +47,8 @@ pub struct DeleteDocument {
     pub path: DocumentPath,
     /// `None` erases the document.
     pub trash: Option<Box<TrashTerms>>,
+    /// The revision that the document must have.
+    pub if_revision: Option<Revision>,
 }
 
 impl Apply for DeleteDocument {
@@ -59,9 +61,13 @@ impl Apply for DeleteDocument {
     }
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        let DeleteDocument { room, path, trash } = self;
+        let DeleteDocument { room, path, trash, if_revision } = self;
         let found = Document::find(state, room, &path)?;
         let document = found.number;
+        let present = found.header.revision;
+        if if_revision.is_some_and(|required| required != present) {
+            return Err(Refusal::DocumentDiffers { revision: present }.into());
+        }
         former::remember(state, room, document, &path)?;
         let revision = state.next_revision(room)?;
         state.set_document_number(room, path.clone(), None);

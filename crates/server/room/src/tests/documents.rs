@@ -3,7 +3,7 @@ use conclave_types::{DocumentNumber, Revision, YjsClient};
 
 use super::audit::audit;
 use super::harness::*;
-use crate::operation::PushUpdate;
+use crate::operation::{DeleteDocument, PushUpdate};
 use crate::{ChangeKind, Effect, Operation, Outcome, Refusal, read};
 
 fn number(document: &str, shard: &Shard) -> DocumentNumber {
@@ -196,6 +196,19 @@ fn a_deleted_document_is_gone_at_once_and_its_path_is_free() {
     assert_eq!((clocks(1).len(), clocks(2).len()), (0, 1));
     shard.wait_until_removed_documents_expire();
     assert_eq!(shard.next_due(), None);
+}
+
+#[test]
+fn deletion_with_an_outdated_revision_is_refused() {
+    let mut shard = Shard::with_room();
+    shard.run(push("d", &[(7, 0, 3)]));
+    shard.run(push("d", &[(7, 3, 4)]));
+    let delete = |revision| {
+        let (path, if_revision) = ("d".parse().unwrap(), Some(Revision(revision)));
+        Operation::from(DeleteDocument { room: ROOM, path, trash: None, if_revision })
+    };
+    assert_eq!(shard.run(delete(2)), Outcome::Refused(Refusal::DocumentDiffers { revision: Revision(3) }));
+    assert_eq!(shard.run(delete(3)), Outcome::DocumentDeleted { revision: Revision(4) });
 }
 
 #[test]

@@ -185,8 +185,9 @@ fn recovery_moves_the_numbers_of_a_room_in_the_trash() {
 fn document_keeps_its_content_in_the_trash_and_loses_it_with_its_entry() {
     let mut shard = Shard::with_room();
     shard.run(push("a", &[(5_000, 0, 3)]));
-    let trash =
-        |shard: &mut Shard| shard.deletes(DeleteDocument { room: ROOM, path: path("a"), trash: shard.terms(u64::MAX) });
+    let trash = |shard: &mut Shard| {
+        shard.deletes(DeleteDocument { room: ROOM, path: path("a"), trash: shard.terms(u64::MAX), if_revision: None })
+    };
     let revision = trash(&mut shard);
     let of_room = shard.trash_room(ROOM);
     shard.advance();
@@ -331,7 +332,7 @@ fn random_operation(shard: &Shard, (kind, choice): (u8, usize)) -> Operation {
         (2 | 3, _) => put(room, name, choice * 10),
         (4 | 5, _) => DeleteFile { write: write(room, name), trash }.into(),
         (6, _) => crate::operation::CreateDocument { room, path: path(name) }.into(),
-        (7, _) => DeleteDocument { room, path: path(name), trash }.into(),
+        (7, _) => DeleteDocument { room, path: path(name), trash, if_revision: None }.into(),
         (8 | 9, Some(entry)) => restore(entry.room, entry.revision),
         (11, _) => {
             let Operation::SendItems(items) = send_with_same_options(&["a"], || ttl(PERIOD / 4)) else {

@@ -13,15 +13,16 @@ async fn change_keeps_the_other_settings_and_a_mask_removes_one() -> Result<()> 
     let change = async |body: Value| anyhow::Ok(cluster.must("PATCH pools/q/settings", body).await?["settings"].take());
     change(json!({"settings": {"concurrency": 5, "backoff": "2s"}})).await?;
     let changed = change(json!({"settings": {"perGroup": 2}})).await?;
-    assert_eq!(changed, json!({"name": "pools/q", "concurrency": 5, "perGroup": 2, "backoff": "2s"}));
+    let etag = &changed["etag"];
+    assert_eq!(changed, json!({"name": "pools/q", "concurrency": 5, "perGroup": 2, "backoff": "2s", "etag": etag}));
     let changed = change(json!({"settings": {"perGroup": 3}, "updateMask": "concurrency,perGroup,backoff"})).await?;
-    assert_eq!(changed, json!({"name": "pools/q", "perGroup": 3}));
+    assert_eq!(changed, json!({"name": "pools/q", "perGroup": 3, "etag": changed["etag"]}));
     assert_eq!(cluster.get("pools").await?["settings"], json!([changed]));
     let other = cluster.add_project("other").await?;
     assert_eq!(other.call(ListPoolSettingsRequest {}).await?.settings, []);
 
     cluster.must("DELETE pools/q/settings", Value::Null).await?;
-    assert_eq!(cluster.get("pools/q/settings").await?["settings"], json!({"name": "pools/q"}));
+    assert_eq!(cluster.get("pools/q/settings").await?["settings"], json!({"name": "pools/q", "etag": "-"}));
     let owner = cluster.owner(crate::PROJECT)?;
     assert_eq!(owner.call(ListPoolSettingsRequest {}).await?.settings, []);
     let events = owner.call(ListAuditEventsRequest { parent: "projects/default".into(), ..Default::default() }).await?;
@@ -35,6 +36,21 @@ async fn change_keeps_the_other_settings_and_a_mask_removes_one() -> Result<()> 
             "ConfigurePool backoff=2s concurrency=5"
         ]
     );
+    Ok(())
+}
+
+#[tokio::test]
+async fn outdated_etag_neither_changes_nor_deletes_settings() -> Result<()> {
+    let cluster = TestCluster::start().await?;
+    let token = cluster.owner_token(crate::PROJECT)?;
+    let body = |concurrency: u32, etag: &Value| json!({"settings": {"concurrency": concurrency}, "etag": etag});
+    let etag = cluster.must("PATCH pools/q/settings", body(1, &json!("-"))).await?["settings"]["etag"].take();
+    cluster.must("PATCH pools/q/settings", body(2, &etag)).await?;
+    assert_eq!(cluster.ask(&token, "PATCH pools/q/settings", body(3, &etag)).await?.0, 409);
+    let delete = DeletePoolSettingsRequest { name: "pools/q".into(), etag: etag.as_str().unwrap().into() };
+    let refused = cluster.owner(crate::PROJECT)?.call(delete).await;
+    assert_eq!(refused.unwrap_err().reason, Some(ErrorReason::ConditionFailed));
+    assert_eq!(cluster.get("pools/q/settings").await?["settings"]["concurrency"], 2);
     Ok(())
 }
 
@@ -58,7 +74,7 @@ async fn bad_setting_is_refused_with_its_field() -> Result<()> {
         assert!(status == 400 && text.contains("FIELD_INVALID") && text.contains(&format!("\"{field}\"")), "{text}");
     }
     let owner = cluster.owner(crate::PROJECT)?;
-    let misnamed = owner.call(DeletePoolSettingsRequest { name: "rooms/q".into() }).await;
+    let misnamed = owner.call(DeletePoolSettingsRequest { name: "rooms/q".into(), etag: String::new() }).await;
     assert_eq!(misnamed.unwrap_err().reason, Some(ErrorReason::NameInvalid));
     assert_eq!(owner.call(ListPoolSettingsRequest {}).await?.settings, []);
     Ok(())
@@ -86,7 +102,14 @@ async fn project_has_a_bounded_number_of_settings_and_loses_them_when_it_is_dele
     let other = cluster.add_project("other").await?;
     let configure = async |number: usize| {
         let settings = Some(PoolSettings { concurrency: Some(1), ..Default::default() });
-        other.call(ConfigurePoolRequest { name: format!("pools/q{number}"), settings, update_mask: None }).await
+        other
+            .call(ConfigurePoolRequest {
+                name: format!("pools/q{number}"),
+                settings,
+                update_mask: None,
+                etag: String::new(),
+            })
+            .await
     };
     for number in (0..256).chain([0]) {
         configure(number).await?;

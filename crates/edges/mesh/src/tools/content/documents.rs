@@ -78,7 +78,12 @@ pub(super) async fn edit(actor: &Actor, path: &str, arguments: &Arguments, reque
 
 /// Deletes a document. Returns false if there was none.
 pub(super) async fn delete(actor: &Actor, path: &str, request_id: String) -> Result<bool> {
-    match actor.meshwork.room.call(DeleteDocumentRequest { name: name(actor, path), request_id, purge: false }).await {
+    match actor
+        .meshwork
+        .room
+        .call(DeleteDocumentRequest { name: name(actor, path), request_id, purge: false, if_revision: 0 })
+        .await
+    {
         Ok(_) => Ok(true),
         Err(error) if error.reason == Some(ErrorReason::DocumentNotFound) => Ok(false),
         Err(error) => Err(refusal(error)),

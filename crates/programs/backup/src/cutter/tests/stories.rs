@@ -171,7 +171,7 @@ fn documents(shard: &mut Shard, room: RoomUid) {
     shard.play(DeleteVersion { room, path: name("notes"), version: revision });
     shard.play(save());
     shard.play(RenameDocument { room, from: name("notes"), to: name("old") });
-    shard.play(DeleteDocument { room, path: name("old"), trash: None });
+    shard.play(DeleteDocument { room, path: name("old"), trash: None, if_revision: None });
     shard.fire_timers_after(YEAR_MS);
 }
 
@@ -289,7 +289,8 @@ fn held_files(shard: &mut Shard, room: RoomUid) {
 
 /// A file of the room expires while the room is in the trash.
 fn trashed_rooms(shard: &mut Shard, room: RoomUid) {
-    let deleted = shard.play(DeleteDocument { room, path: name("kept"), trash: trash(YEAR_MS, u64::MAX) });
+    let deleted =
+        shard.play(DeleteDocument { room, path: name("kept"), trash: trash(YEAR_MS, u64::MAX), if_revision: None });
     let Outcome::DocumentDeleted { revision } = deleted else { panic!("no document") };
     shard.play(restore(room, revision, None));
     shard.play(DeleteFile { write: write(room, 22), trash: trash(MINUTE_MS, u64::MAX) });

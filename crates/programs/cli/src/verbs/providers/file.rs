@@ -31,6 +31,7 @@ pub fn parse(bytes: &[u8]) -> Result<v1::IdentityProvider> {
         sign_in_scope: provider.sign_in_scope,
         token_origin: provider.token_origin,
         rules: provider.rules.into_iter().map(Rule::into_proto).collect(),
+        etag: String::new(),
     })
 }
 

@@ -85,7 +85,13 @@ mod tests {
             change(TrashChange::TableBytes(0)).into(),
             LockRoom { room, is_locked: true }.into(),
             DeleteRoom { trash: trash(), ignores_lock: true, ..DeleteRoom::erasing(room) }.into(),
-            DeleteDocument { room, path: "p".parse().unwrap(), trash: trash() }.into(),
+            DeleteDocument {
+                room,
+                path: "p".parse().unwrap(),
+                trash: trash(),
+                if_revision: Some(conclave_types::Revision(7)),
+            }
+            .into(),
             DeleteFile { write, trash: trash() }.into(),
         ];
         let commands = operations.map(|operation| Command { origin: Origin::Host, operation });

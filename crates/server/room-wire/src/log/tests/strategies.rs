@@ -319,7 +319,8 @@ fn any_document_operation() -> impl Strategy<Value = Operation> {
         (uid(), document()).prop_map(|(room, path)| Operation::DeleteDocument(DeleteDocument {
             room,
             path,
-            trash: None
+            trash: None,
+            if_revision: None
         })),
         (uid(), document(), ".{0,9}", any::<bool>(), any::<u64>()).prop_map(|(room, path, label, automatic, bytes)| {
             Operation::CreateVersion(CreateVersion { room, path, label, automatic, bytes })

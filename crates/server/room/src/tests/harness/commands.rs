@@ -277,7 +277,7 @@ pub fn rename_document(from: &str, to: &str) -> Operation {
 }
 
 pub fn delete_document(document: &str) -> Operation {
-    Operation::DeleteDocument(DeleteDocument { room: ROOM, path: path(document), trash: None })
+    Operation::DeleteDocument(DeleteDocument { room: ROOM, path: path(document), trash: None, if_revision: None })
 }
 
 /// Builds a command with which a user saves a labelled version of a document. The version's size is 100 bytes.
