@@ -114,6 +114,7 @@ def test_room_is_locked_deleted_restored_and_purged(blocking_client, owner):
     owner.room(id).unlock_deletion()
     first, second = room.delete(), client.room(id, create=True).delete()
     assert [entry.id for entry in client.trash.list(room=id)] == [second[0]["id"], first[0]["id"]]
+    assert [(entry.room_id, entry.annotations) for entry in client.trash.list(room=id)] == [(id, {"id": id})] * 2
     with pytest.raises(errors.FieldInvalid, match="own name"):
         client.trash.restore(first, new_path="other")
     client.trash.restore(first)

@@ -4,9 +4,9 @@ import { timestampFromDate } from "@bufbuild/protobuf/wkt";
 
 import { isTransient } from "./connection.js";
 import { ConclaveError } from "./errors.js";
-import { TrashKind as Kind, type RestoreTrashResponse } from "./generated/api.js";
+import { TrashKind as Kind, type RestoreTrashResponse, type TrashEntry as Listed } from "./generated/api.js";
 import { FieldInvalid, TrashEntryNotFound, errorClasses } from "./generated/errors.js";
-import { roomName } from "./names.js";
+import { idOf, roomName } from "./names.js";
 import { type Raw, pages, present } from "./raw.js";
 import { date } from "./values.js";
 import type { Abortable } from "./waiting.js";
@@ -36,6 +36,10 @@ export interface TrashFilter {
 export interface TrashEntry {
     /** The name of the deleted room, or of the room that held what was deleted. */
     room: string;
+    /** The id from which a deleted room's name derives; otherwise that name. */
+    roomId: string;
+    /** The annotations of a deleted room; empty for the other kinds. */
+    annotations: Record<string, string>;
     id: string;
     kind: TrashKind;
     /** A path, or the name of a database, table or memory; empty for a room. */
@@ -69,10 +73,7 @@ export class Trash {
     /** Lists entries, the newest first. */
     async *list(filter: TrashFilter = {}, options?: Abortable): AsyncGenerator<TrashEntry, void> {
         for await (const page of pages(this.#raw.listTrash, this.#request(filter), options)) {
-            for (const { room, id, kind, path, branch, sizeBytes, deleter, deleteTime, expireTime } of page.entries) {
-                const place = { room: roomName(room), id, kind: Kind[kind].toLowerCase() as TrashKind, path, branch };
-                yield { ...place, sizeBytes, deleter, deleteTime: date(deleteTime), expireTime: date(expireTime) };
-            }
+            yield* page.entries.map(entryOf);
         }
     }
 
@@ -124,6 +125,14 @@ export class Trash {
         const parent = room === undefined ? this.#parent : `rooms/${roomName(room)}`;
         return { parent, filter: { id, lastId, path, pathPrefix, deleter, ...typed } };
     }
+}
+
+function entryOf(entry: Listed): TrashEntry {
+    const { id, path, branch, annotations, sizeBytes, deleter } = entry;
+    const room = roomName(entry.room);
+    const place = { room, roomId: idOf(room, annotations.id), annotations, id, path, branch };
+    const times = { deleteTime: date(entry.deleteTime), expireTime: date(entry.expireTime) };
+    return { ...place, kind: Kind[entry.kind].toLowerCase() as TrashKind, sizeBytes, deleter, ...times };
 }
 
 /** Describes the entries that responses name. Only adjacent ids share a range, so it holds no other deletion. */

@@ -1,5 +1,6 @@
 """Lists, restores and purges what was deleted."""
 
+import dataclasses
 from collections.abc import AsyncGenerator, Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -7,7 +8,7 @@ from typing import Literal, Protocol, TypedDict, Unpack, cast, get_args
 
 from conclave import _status, errors, v1
 from conclave._generated.raw import Raw
-from conclave._names import room_name
+from conclave._names import ID_ANNOTATION, id_of, room_name
 from conclave._pages import pages
 
 TrashKind = Literal["room", "document", "file", "database", "table", "memory"]
@@ -41,6 +42,10 @@ class TrashEntry:
 
     #: The name of the deleted room, or of the room that held what was deleted.
     room: str
+    #: The id from which a deleted room's name derives; otherwise that name.
+    room_id: str
+    #: The annotations of a deleted room; empty for the other kinds.
+    annotations: dict[str, str] = dataclasses.field(hash=False)
     id: str
     kind: TrashKind
     #: A path, or the name of a database, table or memory; empty for a room.
@@ -167,6 +172,8 @@ def _encode(conditions: TrashFilter) -> v1.TrashFilter:
 def _decode(entry: v1.TrashEntry) -> TrashEntry:
     return TrashEntry(
         room=room_name(entry.room),
+        room_id=id_of(room_name(entry.room), entry.annotations.get(ID_ANNOTATION, "")),
+        annotations=dict(entry.annotations),
         id=entry.id,
         kind=cast(TrashKind, v1.TrashKind.Name(entry.kind).removeprefix("TRASH_KIND_").lower()),
         path=entry.path,

@@ -72,6 +72,7 @@ export default {
         const first = await room.delete();
         const second = await (await open()).delete();
         equal(await all(client.trash.list({ room: room.id }), "id"), [second[0].id, first[0].id]);
+        equal(await all(client.trash.list({ room: room.id }), "roomId"), [room.id, room.id]);
         await fails(client.trash.restore(first, { newPath: "other" }), FieldInvalid, /own name/);
         await client.trash.restore(first);
         const back = await client.room(room.id);

@@ -2,17 +2,17 @@
 
 use conclave_proto::time::timestamp;
 use conclave_proto::v1::{self, TrashKind};
-use conclave_room::read::Trashed;
+use conclave_room::read::{TrashHolder, Trashed};
 use conclave_room::{RoomState, TrashContent};
-use conclave_types::{RoomName, TrashId};
+use conclave_types::TrashId;
 
-/// `holder` is the name and the state of the room that stores the entry.
-pub fn record(trashed: Trashed, (holder, state): (RoomName, RoomState)) -> v1::TrashRecord {
+pub fn record(trashed: Trashed, holder: TrashHolder) -> v1::TrashRecord {
+    let TrashHolder { name, annotations, state } = holder;
     let (position, Trashed { room, revision, entry }) = (trashed.position(), trashed);
     let counted_bytes = entry.counted_bytes();
     let common = v1::TrashEntry {
         id: TrashId::Room(revision).to_string(),
-        room: format!("rooms/{holder}"),
+        room: format!("rooms/{name}"),
         size_bytes: entry.total_bytes(),
         deleter: entry.deleter.to_string(),
         delete_time: Some(timestamp(entry.wall_time)),
@@ -30,7 +30,7 @@ pub fn record(trashed: Trashed, (holder, state): (RoomName, RoomState)) -> v1::T
     };
     let of_kind = |kind: TrashKind, path: &str| v1::TrashEntry { kind: kind.into(), path: path.into(), ..common };
     record.entry = Some(match entry.content {
-        TrashContent::Room { .. } => of_kind(TrashKind::Room, ""),
+        TrashContent::Room { .. } => v1::TrashEntry { annotations, ..of_kind(TrashKind::Room, "") },
         TrashContent::Document(document) => of_kind(TrashKind::Document, document.path()),
         TrashContent::File(path, _) => of_kind(TrashKind::File, path.as_str()),
         TrashContent::Held(held) => {

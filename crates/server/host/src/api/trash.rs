@@ -17,6 +17,7 @@ use super::context::Context;
 use super::handler::{self, Admission, Handler, write};
 use super::target::Room;
 use crate::faults::Fault;
+use crate::page::Page;
 use crate::serving::Serving;
 use crate::shard::tables::SnapshotTables;
 use crate::shard::{Shard, broken};
@@ -175,17 +176,20 @@ impl Unary for v1::ChangeTrashRecordRequest {
     }
 }
 
-/// Returns the first `limit` entries, and whether another follows.
+/// Returns the entries that fit into a page of `limit`, and whether another follows.
 fn page_of(
     tables: &SnapshotTables,
     shard: ShardId,
-    mut found: impl Iterator<Item = Result<Trashed, TableError>>,
+    found: impl Iterator<Item = Result<Trashed, TableError>>,
     limit: usize,
 ) -> Result<(Vec<v1::TrashRecord>, bool), Fault> {
-    let record = |trashed: Trashed| {
-        let holder = trashed.holder(tables, shard)?;
-        Ok(conclave_room_wire::trash::record(trashed, holder))
-    };
-    let records: Result<_, _> = found.by_ref().take(limit).map(|trashed| trashed.and_then(record)).collect();
-    Ok((records.map_err(broken)?, found.next().is_some()))
+    let mut page = Page::new(limit);
+    for trashed in found {
+        let trashed = trashed.map_err(broken)?;
+        let holder = trashed.holder(tables, shard).map_err(broken)?;
+        if !page.add(conclave_room_wire::trash::record(trashed, holder)) {
+            return Ok((page.resources, true));
+        }
+    }
+    Ok((page.resources, false))
 }

@@ -1,5 +1,6 @@
 //! Reads the entries of the trash, and what they take up.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
@@ -23,6 +24,14 @@ pub struct Trashed {
     pub entry: TrashEntry,
 }
 
+/// The room that holds an entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TrashHolder {
+    pub name: RoomName,
+    pub annotations: BTreeMap<String, String>,
+    pub state: RoomState,
+}
+
 pub type TrashedIter<'a> = Box<dyn Iterator<Item = Result<Trashed, TableError>> + 'a>;
 
 impl Trashed {
@@ -30,13 +39,12 @@ impl Trashed {
         TrashPosition { wall_time: self.entry.wall_time, room: self.room, revision: self.revision }
     }
 
-    /// Returns the name of the room that holds the entry, and that room's state.
-    pub fn holder(&self, reads: &dyn TableReads, shard: ShardId) -> Result<(RoomName, RoomState), TableError> {
+    pub fn holder(&self, reads: &dyn TableReads, shard: ShardId) -> Result<TrashHolder, TableError> {
         let keys = Keys::new(shard);
         let labels: Option<RoomNameAndLabels> = load(reads, &keys.room_labels_key(self.room))?;
         let header: Option<RoomHeader> = load(reads, &keys.room_header_key(self.room))?;
         let found = labels.zip(header).ok_or_else(|| damaged(RoomHeader::NAME, "missing for an entry of the trash"))?;
-        Ok((found.0.name, found.1.state))
+        Ok(TrashHolder { name: found.0.name, annotations: found.0.annotations, state: found.1.state })
     }
 
     /// Returns the part of the shard's limit for files that erasing the entry frees.
