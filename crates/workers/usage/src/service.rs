@@ -17,6 +17,9 @@ use crate::{audit, days, key_uses};
 const MAX_PAGE_SIZE: u32 = 1_000;
 /// Number of pages of events that one call searches for a first match.
 const MAX_SEARCHED_PAGES: usize = 20;
+/// Bounds of `search`, which is compared with every examined event.
+const MAX_SEARCH_TEXTS: usize = 32;
+const MAX_SEARCH_BYTES: usize = 512;
 
 pub fn add_methods(services: &mut Services, ledger: &Ledger) {
     add(services, ledger.clone(), list_usage);
@@ -98,7 +101,12 @@ async fn list_audit_events(
     project: Arc<Project>,
     request: v1::ListAuditEventsRequest,
 ) -> Result<v1::ListAuditEventsResponse, ClientError> {
-    let v1::ListAuditEventsRequest { page_size, page_token, kind, participant, resource, .. } = request;
+    let v1::ListAuditEventsRequest { page_size, page_token, kind, participant, resource, search, .. } = request;
+    if search.len() > MAX_SEARCH_TEXTS || search.iter().any(|text| !(1..=MAX_SEARCH_BYTES).contains(&text.len())) {
+        let rule = format!("must be at most {MAX_SEARCH_TEXTS} texts, each of 1 to {MAX_SEARCH_BYTES} bytes");
+        return Err(invalid("search", &rule));
+    }
+    let search: Vec<String> = search.iter().map(|text| text.to_lowercase()).collect();
     if !matches!(kind.as_str(), "" | audit::CHANGE | audit::REFUSAL) {
         return Err(invalid("kind", "must be change, refusal or empty"));
     }
@@ -107,6 +115,7 @@ async fn list_audit_events(
         (kind.is_empty() || event.kind == kind)
             && (participant.is_empty() || event.participant == participant)
             && (resource.is_empty() || below.is_some_and(|rest| rest.is_empty() || rest.starts_with('/')))
+            && (search.is_empty() || contains_any(event, &search))
     };
     project.clone().store(Counts::Due).await;
     let room = project.audit_room();
@@ -124,6 +133,15 @@ async fn list_audit_events(
         }
     }
     Ok(response)
+}
+
+fn contains_any(event: &AuditEvent, lowercase: &[String]) -> bool {
+    let AuditEvent { participant, credential, method, resource, reason, detail, .. } = event;
+    let mut fields = [participant, credential, method, resource, reason, detail].into_iter();
+    fields.any(|field| {
+        let field = field.to_lowercase();
+        lowercase.iter().any(|text| field.contains(text))
+    })
 }
 
 /// Returns the size of the page.

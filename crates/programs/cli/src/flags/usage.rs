@@ -113,6 +113,9 @@ pub struct AuditFilter {
     /// List only the events of this resource and of those below it, such as rooms/lab
     #[arg(long)]
     pub resource: Option<String>,
+    /// List only the events that contain this text, such as a key's id; may be repeated for any of several
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    pub search: Vec<String>,
     /// List the events that belong to no project, such as calls without a valid credential (needs an operator)
     #[arg(long, conflicts_with = "project")]
     pub no_project: bool,

@@ -99,8 +99,9 @@ async fn deliveries(client: &Client, output: Output, target: &WebhookArgs, limit
     let mut page_token = String::new();
     loop {
         let page_size = (limit - records.len() as u32).min(MAX_PAGE_SIZE);
-        let page =
-            client.call(v1::ListWebhookDeliveriesRequest { parent: name(target), page_size, page_token }).await?;
+        let request =
+            v1::ListWebhookDeliveriesRequest { parent: name(target), page_size, page_token, ..Default::default() };
+        let page = client.call(request).await?;
         records.extend(page.deliveries.into_iter().map(delivery_record));
         if page.next_page_token.is_empty() {
             break;

@@ -20,6 +20,9 @@ use crate::jobs::{Jobs, encode};
 use crate::page::Page;
 use crate::shard::broken;
 
+/// Number of jobs after which a page ends, however few of them were listed.
+const MAX_EXAMINED_JOBS: usize = 5_000;
+
 impl Handler for v1::GetJobRequest {
     type Target = JobId;
 
@@ -45,16 +48,26 @@ impl Handler for v1::ListJobsRequest {
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
         let size = fields::page_size(self.page_size)?;
-        let item = if self.page_token.is_empty() { Ok(0) } else { self.page_token.parse() };
+        let wanted = v1::JobState::try_from(self.state);
+        let wanted =
+            wanted.map_err(|_| Fault::field_invalid("state", "must be a state of a job, or absent for all"))?;
+        let start = if self.newest_first { u64::MAX } else { 0 };
+        let item = if self.page_token.is_empty() { Ok(start) } else { self.page_token.parse() };
         let item = item.map_err(|_| Fault::field_invalid("page_token", "must be one that a list returned"))?;
-        read(ctx, |ctx| async move {
+        read(ctx, move |ctx| async move {
             let (tables, revision) = &ctx.linearizable_snapshot().await?;
             let (shard, room, now) = (ctx.shard.id(), ctx.room, ctx.leading.time.stamp());
-            let found =
-                conclave_room::read::jobs(tables, shard, room, &JobId { queue, item }, size + 1).map_err(broken)?;
+            let first = JobId { queue, item };
+            let found = match self.newest_first {
+                true => conclave_room::read::jobs_back(tables, shard, room, &first),
+                false => conclave_room::read::jobs(tables, shard, room, &first),
+            };
             let (jobs, mut page, mut next_page_token) = (Jobs { tables, shard, room }, Page::new(size), String::new());
-            for (index, (id, job)) in found.into_iter().enumerate() {
-                if index == size || !(job.is_expired_at(now) || page.add(jobs.describe(&id, job)?)) {
+            for (index, found) in found.enumerate() {
+                let (id, job) = found.map_err(broken)?;
+                let job = (!job.is_expired_at(now)).then(|| jobs.describe(&id, job)).transpose()?;
+                let job = job.filter(|job| wanted == v1::JobState::Unspecified || job.state() == wanted);
+                if index == MAX_EXAMINED_JOBS || job.is_some_and(|job| !page.add(job)) {
                     next_page_token = id.item.to_string();
                     break;
                 }

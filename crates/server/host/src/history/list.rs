@@ -45,7 +45,7 @@ impl Past {
                 token.strip_prefix(&prefix).and_then(|rest| rest.parse().ok()).ok_or_else(invalid_page_token)?
             }
         };
-        let reader = self.reader(&topics, Revision(request.after_revision), Revision(last), times).map_err(broken)?;
+        let reader = self.reader(request, &topics, Revision(last), times).map_err(broken)?;
         let (mut events, next) = reader.page(request, size).map_err(broken)?;
         let next = self.add_previous_values(&mut events).map_err(broken)?.or(next);
         let next_page_token = next.map(|next| format!("{prefix}{next}")).unwrap_or_default();
@@ -54,17 +54,21 @@ impl Past {
 
     fn reader(
         &self,
+        request: &v1::ListEventsRequest,
         topics: &[Topic],
-        after: Revision,
         last: Revision,
         [start, end]: [Option<Timestamp>; 2],
     ) -> Result<Reader<'_>, TableError> {
         let history = self.history();
+        let after = Revision(request.after_revision);
         let last = last.min(self.revision);
         let last = history.commit_up_to(last)?.map_or(last, |commit| commit.last.max(last));
         let mut logs = Vec::new();
         for topic in topics {
-            logs.extend(self.logs(*topic, after)?);
+            logs.extend(match topic {
+                Topic::Documents if request.omit_document_updates => history.document_logs(after, &|_| false)?,
+                _ => self.logs(*topic, after)?,
+            });
         }
         let is_before = |time, limit| self.offset.to_wall(time) < limit;
         let last_before = |limit| history.last_early_revision(&logs, last, &|time| is_before(time, limit));

@@ -7,25 +7,33 @@ use super::clock;
 use crate::codec::Record;
 use crate::keys::{Keys, Tag};
 use crate::state::load;
-use crate::{Job, Step, TableError, TableReads};
+use crate::{Job, Pairs, ReverseReads, Step, TableError, TableReads};
 
 pub fn job(reads: &dyn TableReads, shard: ShardId, room: RoomUid, id: &JobId) -> Result<Option<Job>, TableError> {
     let clock = clock(reads, shard)?;
     Ok(load(reads, &Keys::new(shard).job(room, id))?.filter(|job: &Job| !job.is_expired_at(clock)))
 }
 
+pub type JobScan<'r> = Box<dyn Iterator<Item = Result<(JobId, Job), TableError>> + 'r>;
+
 /// Returns the jobs of a queue from `first` on, including expired ones.
-pub fn jobs(
-    reads: &dyn TableReads,
-    shard: ShardId,
-    room: RoomUid,
-    first: &JobId,
-    limit: usize,
-) -> Result<Vec<(JobId, Job)>, TableError> {
+pub fn jobs<'r>(reads: &'r dyn TableReads, shard: ShardId, room: RoomUid, first: &JobId) -> JobScan<'r> {
     let keys = Keys::new(shard);
     let end = keys.job(room, &JobId { item: u64::MAX, ..first.clone() });
-    let decode = |(key, value): (Bytes, Bytes)| Ok((keys.parse_job(&key)?.0, Job::decode(value)?));
-    reads.scan(&keys.job(room, first), &end).take(limit).map(|pair| decode(pair?)).collect()
+    decode_jobs(shard, reads.scan(&keys.job(room, first), &end))
+}
+
+/// Like [`jobs`], from `first` back to the oldest job.
+pub fn jobs_back<'r>(reads: &'r impl ReverseReads, shard: ShardId, room: RoomUid, first: &JobId) -> JobScan<'r> {
+    let key = |item| Keys::new(shard).job(room, &JobId { item, ..first.clone() });
+    decode_jobs(shard, reads.scan_back(&key(0), &key(first.item.saturating_add(1))))
+}
+
+fn decode_jobs(shard: ShardId, pairs: Pairs<'_>) -> JobScan<'_> {
+    Box::new(pairs.map(move |pair| {
+        let (key, value) = pair?;
+        Ok((Keys::new(shard).parse_job(&key)?.0, Job::decode(value)?))
+    }))
 }
 
 /// Returns the result of a job that is complete.

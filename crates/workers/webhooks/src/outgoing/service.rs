@@ -152,10 +152,14 @@ async fn list_deliveries(
     ctx: ServiceContext,
     request: v1::ListWebhookDeliveriesRequest,
 ) -> Result<v1::ListWebhookDeliveriesResponse> {
+    if v1::webhook_delivery::State::try_from(request.state).is_err() {
+        return Err(invalid("state", "must be a state of a delivery, or absent for all"));
+    }
     let store = open(&ctx.edge, ctx.project());
     let prefix = deliveries_prefix(&find(&ctx, &request.parent).await?.value.uid);
     let (mut deliveries, next_page_token) = store.read_page(prefix, request.page_size, request.page_token).await?;
-    deliveries.retain(|delivery| may_read(&ctx, delivery));
+    let is_wanted = |delivery: &WebhookDelivery| request.state == 0 || delivery.state == request.state;
+    deliveries.retain(|delivery| is_wanted(delivery) && may_read(&ctx, delivery));
     Ok(v1::ListWebhookDeliveriesResponse { deliveries, next_page_token })
 }
 
