@@ -43,15 +43,16 @@ pub async fn overview(shard: &Shard, leading: &LeaderState, room: RoomUid) -> Re
 
 fn problems(leading: &LeaderState, room: RoomUid, queues: &[QueueOverview]) -> Vec<v1::QueueProblem> {
     let mut sources: BTreeMap<&QueueName, Vec<&QueueName>> = BTreeMap::new();
-    for queue in queues.iter().filter(|queue| queue.view.totals.dead > 0) {
+    for queue in queues {
         sources.entry(&queue.dead_letter_queue).or_default().push(&queue.view.name);
     }
-    let problem = |QueueOverview { view, delivered_recently, .. }: &QueueOverview| {
+    let problem = |QueueOverview { view, delivered_recently, takes_dead_letters, .. }: &QueueOverview| {
         let size = view.ready + view.leased + view.delayed + view.grouped;
         let settings = &view.settings;
         let is_full = size >= settings.max_items || (1..=view.bytes).contains(&settings.max_bytes);
         let is_served = || view.leased > 0 || *delivered_recently || leading.waiters.waiting(room, &view.name) > 0;
-        let (kind, queue, item_count) = match sources.get(&view.name).map(Vec::as_slice) {
+        let (kind, queue, item_count) = match sources.get(&view.name).filter(|_| *takes_dead_letters).map(Vec::as_slice)
+        {
             Some([source]) => (Kind::DeadLetters, *source, size),
             Some(_) => (Kind::DeadLetters, &view.name, size),
             None if is_full && settings.overflow == Overflow::Reject => (Kind::Full, &view.name, size),

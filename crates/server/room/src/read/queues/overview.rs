@@ -1,5 +1,6 @@
 //! Reads the totals of a room, the time of its last change, and the facts that show whether its queues are stuck.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use conclave_types::{QueueName, Revision, RoomUid, ShardId, Timestamp};
@@ -11,7 +12,7 @@ use crate::keys::Keys;
 use crate::message::MessageLogSummary;
 use crate::queue::dead_letter::dead_letter_queue_name;
 use crate::queue::{QueueHeader, QueueStatus};
-use crate::read::{RoomSize, list_documents, messages, room_size};
+use crate::read::{ItemStatus, RoomSize, list_documents, messages, room_size, scan_items};
 use crate::state::load;
 use crate::{FilesHeader, ReverseReads, StateHeader, StoredFileChange, TableError};
 
@@ -33,6 +34,9 @@ pub struct QueueOverview {
     pub dead_letter_queue: QueueName,
     /// True if the queue delivered an item in the current or the previous period of ten seconds.
     pub delivered_recently: bool,
+    /// True if another queue names this one for its dead letters, and it has had some. A copy of a room has the items
+    /// of its original, but not the totals, so the first item tells too.
+    pub takes_dead_letters: bool,
 }
 
 /// Summarizes a room. The cost grows with the number of its queues, documents and versions.
@@ -58,9 +62,11 @@ pub fn room_overview(
                 view: QueueView::of(header),
                 dead_letter_queue,
                 delivered_recently: delivered > 0,
+                takes_dead_letters: false,
             });
         }
     }
+    mark_dead_letter_queues(reads, shard, room, &mut queues)?;
 
     let log: MessageLogSummary = load(reads, &keys.message_log(room))?.unwrap_or_default();
     let before_last = Revision(log.last.0.saturating_sub(1));
@@ -83,6 +89,29 @@ pub fn room_overview(
         queues,
         last_activity: times.into_iter().max(),
     })
+}
+
+fn mark_dead_letter_queues(
+    reads: &impl ReverseReads,
+    shard: ShardId,
+    room: RoomUid,
+    queues: &mut [QueueOverview],
+) -> Result<(), TableError> {
+    let mut dead_counts: BTreeMap<QueueName, u64> = BTreeMap::new();
+    for queue in &*queues {
+        *dead_counts.entry(queue.dead_letter_queue.clone()).or_default() += queue.view.totals.dead;
+    }
+    for queue in queues {
+        queue.takes_dead_letters = match dead_counts.get(&queue.view.name) {
+            None => false,
+            Some(1..) => true,
+            Some(0) => {
+                let ready = scan_items(reads, shard, room, &queue.view.name, ItemStatus::Ready, None)?;
+                ready.and_then(|mut items| items.next()).transpose()?.is_some_and(|(item, _)| item.dead.is_some())
+            }
+        };
+    }
+    Ok(())
 }
 
 fn last<T: Record>(reads: &impl ReverseReads, range: Range<Vec<u8>>) -> Result<Option<T>, TableError> {
