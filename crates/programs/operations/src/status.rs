@@ -67,7 +67,12 @@ impl Tracker {
             duties[host as usize].receives = true;
         }
         self.down_since_ms.retain(|node, _| survey.failures.contains_key(node));
-        status.hosts = nodes.iter().zip(&duties).map(|(node, duties)| self.host(table, survey, node, duties)).collect();
+        let shortages = balance::shortages(&health);
+        let describe_host = |(node, duties): (&&Node, _)| ClusterHost {
+            disk_problem: disk_problem(survey, node, shortages.get(&node.node)),
+            ..self.host(table, survey, node, duties)
+        };
+        status.hosts = nodes.iter().zip(&duties).map(describe_host).collect();
         self.last_backup_ms = survey.loads.values().map(|load| load.last_backup_ms).fold(self.last_backup_ms, u64::max);
         status.last_backup_time = time(self.last_backup_ms).filter(|_| self.last_backup_ms > 0);
         status
@@ -87,7 +92,7 @@ impl Tracker {
         match health.leader(group).filter(|(_, leader)| has_majority(&leader.voters)) {
             Some((_, leader)) if health.healthy_voters(group).len() == leader.voters.len() => State::Healthy,
             Some(_) => State::Degraded,
-            None if running.iter().any(|one| has_majority(&one.voters)) => {
+            None if running.iter().any(|one| has_majority(&one.voters)) || is_table_behind(health, group) => {
                 self.leaderless_since_ms.insert(group, since_ms);
                 if now_ms < since_ms + ELECTION_MS { State::Electing } else { State::Down }
             }
@@ -160,6 +165,7 @@ impl Tracker {
             refused_projects: large.into_iter().flat_map(|large| large.stored_bytes.keys().cloned()).collect(),
             stop: stop.into(),
             stop_reason,
+            disk_problem: String::new(),
         }
     }
 }
@@ -179,6 +185,22 @@ impl Duties {
             _ => (Stop::Safe, "one host at a time"),
         };
         (stop, reason.to_owned())
+    }
+}
+
+/// True if all hosts of the group answer, and one knows a newer table. The table is read before the hosts are asked, so a
+/// move that ends in between leaves the group with replicas that this table does not list.
+fn is_table_behind(health: &Health<'_>, group: GroupId) -> bool {
+    let reports = health.table.replicas_that_must_run(group).map(|replica| health.reports.get(&replica.node));
+    let reports: Option<Vec<_>> = reports.collect();
+    reports.is_some_and(|reports| reports.iter().any(|report| report.table_revision > health.table.revision.0))
+}
+
+fn disk_problem(survey: &Survey, node: &Node, shortage: Option<&Shortage>) -> String {
+    match survey.reports.get(&node.node) {
+        Some(report) if report.disk_hangs => "hangs".into(),
+        Some(report) if report.disk_lags => "is much slower than the others".into(),
+        _ => shortage.map(Shortage::to_string).unwrap_or_default(),
     }
 }
 

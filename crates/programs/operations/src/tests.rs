@@ -112,7 +112,24 @@ fn hung_disks_count_as_missing_replicas_and_the_verdict_names_their_hosts() {
         check(view, survey, severity, stops);
         let cause = &view.status.verdict.as_ref().unwrap().cause;
         assert!(cause.contains("host-3 is not ready: the disk hangs."), "{cause}");
+        assert_eq!(view.status.hosts[2].disk_problem, "hangs");
     }
+}
+
+#[test]
+fn replicas_that_have_moved_since_the_table_was_read_are_no_outage_unless_that_lasts() {
+    let moved = |second, table_revision| {
+        let mut survey = survey(second, 3);
+        for report in survey.reports.values_mut() {
+            report.table_revision = table_revision;
+            report.shards[0].replica_id += 10;
+        }
+        survey
+    };
+    check(&mut View::default(), moved(1, 1), Severity::Critical, [Unsafe; 3]);
+    let view = &mut View::default();
+    check(view, moved(1, 2), Severity::Warning, [Wait; 3]);
+    check(view, moved(12, 2), Severity::Critical, [Unsafe; 3]);
 }
 
 #[test]
@@ -142,6 +159,7 @@ fn verdict_names_a_filling_disk_and_a_move_that_has_turned_back() {
                  The disk of host-3 lacked 5 MiB for a move, which turned back.";
     assert_eq!(verdict.cause, cause);
     assert!(verdict.advice.starts_with("enlarge the disk"), "{verdict:?}");
+    assert_eq!(view.status.hosts[1].disk_problem, "is filling (70 MiB free, reserve 64 MiB)");
 }
 
 #[test]

@@ -110,6 +110,7 @@ impl Admin {
             ready: not_ready_reason.is_none() && !self.stopping.is_cancelled(),
             not_ready_reason,
             disk_hangs: disk_condition == DiskCondition::Hung,
+            disk_lags: disk_condition == DiskCondition::Slow,
             peer_round_trips_ms: self.peer_round_trips_ms(),
             turned_back_bytes: self.cluster.space_findings().turned_back_bytes,
             effects_held: crate::backup::are_effects_held(&self.serving),
