@@ -155,6 +155,9 @@ pub struct ForgetArgs {
     /// Conversation, document or `files/PATH` to delete, where a final `*` matches any rest; may be repeated
     #[arg(long, group = "records", value_name = "NAME", conflicts_with_all = ["entity", "relationship", "dataset"])]
     pub source: Vec<String>,
+    /// Like --source, but a final `*` stands only for itself
+    #[arg(long, group = "records", value_name = "NAME", conflicts_with_all = ["entity", "relationship", "dataset"])]
+    pub exact_source: Vec<String>,
 }
 
 #[derive(Debug, Clone, Args)]

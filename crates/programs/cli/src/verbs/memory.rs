@@ -75,10 +75,12 @@ pub async fn run(client: &Client, output: Output, command: MemoryCommand) -> Res
             access_output::one(output, &["records"], vec![json!(count)])
         }
         MemoryCommand::Export { target, dataset } => export(client, name(&target), dataset).await,
-        MemoryCommand::Forget(ForgetArgs { target, source, .. }) if !source.is_empty() => {
-            let done = client
-                .call(v1::DeleteMemorySourcesRequest { name: name(&target), sources: source, ..Default::default() })
-                .await?;
+        MemoryCommand::Forget(ForgetArgs { target, source: sources, exact_source: exact_sources, .. })
+            if !sources.is_empty() || !exact_sources.is_empty() =>
+        {
+            let request =
+                v1::DeleteMemorySourcesRequest { name: name(&target), sources, exact_sources, ..Default::default() };
+            let done = client.call(request).await?;
             access_output::one(
                 output,
                 &["entities", "relationships"],

@@ -30,7 +30,7 @@ pub fn retain(graph: &Graph, filter: Option<&MemoryFilter>, ranking: Scores, cou
 }
 
 /// True if a source has this name, or starts with what precedes a final `*`.
-pub fn matches(pattern: &str, source: &str) -> bool {
+fn matches(pattern: &str, source: &str) -> bool {
     pattern.strip_suffix('*').map_or(source == pattern, |prefix| source.starts_with(prefix))
 }
 

@@ -3,7 +3,7 @@
 use conclave_proto::v1;
 use rusqlite::params;
 
-use super::filter::{MAX_SOURCES, matches};
+use super::filter::MAX_SOURCES;
 use super::graph::Graph;
 
 use super::{open, open_to_write, records};
@@ -20,14 +20,16 @@ pub fn list(store: &mut Store, request: v1::ListMemorySourcesRequest) -> Result<
 }
 
 pub fn delete(store: &mut Store, request: v1::DeleteMemorySourcesRequest) -> Result<v1::DeleteMemorySourcesResponse> {
-    if !(1..=MAX_SOURCES).contains(&request.sources.len()) || request.sources.iter().any(String::is_empty) {
+    let names = || request.sources.iter().chain(&request.exact_sources);
+    if !(1..=MAX_SOURCES).contains(&names().count()) || names().any(String::is_empty) {
         return Err(Error::invalid("sources", format!("must be 1 to {MAX_SOURCES} names; `*` stands for all")));
     }
     let graph = open_to_write(store, &request.name)?;
     let mut deleted = v1::DeleteMemorySourcesResponse::default();
-    for pattern in &request.sources {
-        let (prefix, limit) = pattern.strip_suffix('*').map_or((pattern.as_str(), 1), |prefix| (prefix, i64::MAX));
-        for source in named(&graph, prefix, "", limit)?.iter().filter(|source| matches(pattern, source)) {
+    let patterns = request.sources.iter().map(|name| (name, name.strip_suffix('*')));
+    for (name, prefix) in patterns.chain(request.exact_sources.iter().map(|name| (name, None))) {
+        let found = named(&graph, prefix.unwrap_or(name), "", if prefix.is_some() { i64::MAX } else { 1 })?;
+        for source in found.iter().filter(|source| prefix.is_some() || *source == name) {
             let (entities, relationships) = forget(&graph, source)?;
             deleted.entity_count += entities;
             deleted.relationship_count += relationships;

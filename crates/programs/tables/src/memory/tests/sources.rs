@@ -52,6 +52,16 @@ fn same_text_at_another_stated_time_is_another_passage() {
 }
 
 #[test]
+fn exact_source_with_a_final_star_spares_the_sources_that_begin_like_it() {
+    let mut room = room();
+    ingest(&mut room, from("notes*", "starred"));
+    ingest(&mut room, from("notes-2027", "kept"));
+    let exact_sources = vec!["notes*".into(), "notes-".into()];
+    room.call(v1::DeleteMemorySourcesRequest { name: NAME.into(), exact_sources, ..Default::default() }).unwrap();
+    assert_eq!(names(&mut room), "kept");
+}
+
+#[test]
 fn forgotten_source_takes_only_what_came_from_it_alone() {
     let mut room = room();
     let fact = |target: &str| v1::MemoryFact { source: "Ada".into(), target: target.into(), ..Default::default() };
