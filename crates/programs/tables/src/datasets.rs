@@ -11,6 +11,7 @@ mod table;
 
 // Conversions between the API and Arrow.
 mod data;
+mod decimals;
 mod evolution;
 mod losses;
 mod schema;

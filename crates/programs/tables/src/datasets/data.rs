@@ -16,12 +16,14 @@ use prost::Message;
 
 use super::scan::MAX_BATCH_ROWS;
 use super::table::Table;
-use super::values;
+use super::{decimals, values};
 use crate::formats::Omitted;
 use crate::{Error, Result, Spool, Store, formats};
 
 pub const ARROW: &str = "arrow";
 const RECORDS: &str = "records";
+/// A form of results for people to read; see [`decimals`].
+const DECIMAL_RECORDS: &str = "records;float32=decimal";
 const DEFAULT_FORMAT: &str = "jsonl";
 /// Maximum size of an input in the format `records`, which is decoded as a whole.
 const MAX_RECORDS_BYTES: usize = 64 << 20;
@@ -79,7 +81,7 @@ pub fn write(
     let mut row_count = 0;
     let mut counted = batches.inspect(|batch| row_count += batch.as_ref().map_or(0, RecordBatch::num_rows) as u64);
     let mut output = Output { store: &mut *store, inline: Vec::new(), spool: None, part_sizes: Vec::new() };
-    if matches!(format, ARROW | RECORDS) {
+    if matches!(format, ARROW | RECORDS | DECIMAL_RECORDS) {
         counted.try_for_each(|batch| output.add_batch(format, &schema, &batch?))?;
         if output.part_sizes.is_empty() && format == ARROW {
             output.add_part(&to_ipc(&schema, None)?)?;
@@ -211,6 +213,10 @@ impl Write for Output<'_> {
 fn encode_part(format: &str, schema: &Schema, batch: &RecordBatch) -> Result<Vec<u8>> {
     if format == ARROW {
         return to_ipc(schema, Some(batch));
+    }
+    if format == DECIMAL_RECORDS {
+        let widened = decimals::widen(batch)?;
+        return encode_part(RECORDS, widened.schema_ref(), &widened);
     }
     Ok(TableRecords { records: values::from_columns(batch.columns(), schema.fields(), batch.num_rows())? }
         .encode_to_vec())
