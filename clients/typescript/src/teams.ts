@@ -10,6 +10,7 @@ import type {
     TaskFields,
     TaskState,
     TeamGuest,
+    TeamHold,
     TeamInvite,
     TeamMessage,
     TeamSummary,
@@ -78,6 +79,25 @@ export class Team {
     /** Marks the caller's messages up to an id as read. */
     async markRead(id: number): Promise<void> {
         await this.#call("PUT", ["inbox"], { after: id });
+    }
+
+    hold(): Promise<TeamHold> {
+        return this.#call("GET", ["hold"]);
+    }
+
+    /** Delivers the held messages, and counts the agents' replies anew. */
+    endHold(): Promise<TeamHold> {
+        return this.#call("DELETE", ["hold"]);
+    }
+
+    /** Sets `TeamHold.limit`, and ends a hold. Only the owner may. */
+    setHoldLimit(limit: number): Promise<TeamHold> {
+        return this.#call("PUT", ["hold"], { limit });
+    }
+
+    /** Returns one task with its whole texts. */
+    async task(id: string): Promise<TeamTask> {
+        return (await this.#call<{ task: TeamTask }>("GET", ["tasks", id])).task;
     }
 
     /** Lists tasks with shortened texts: by default the unfinished ones. */
@@ -200,9 +220,14 @@ export class Team {
         await this.#call("DELETE", ["spectators", id]);
     }
 
-    /** Deletes the team with all its data. */
-    async delete(): Promise<void> {
-        await this.#call("DELETE", []);
+    /** Moves the team to the trash with all its data. `trash_id` is absent if the project keeps no trash. */
+    delete(): Promise<{ trash_id?: string }> {
+        return this.#call("DELETE", []);
+    }
+
+    /** Brings back the team that the caller has deleted under this name, by default the last one. */
+    async restore(trashId?: string): Promise<void> {
+        await this.#call("POST", ["restore"], { trash_id: trashId });
     }
 
     async #call<T>(method: string, path: string[], fields?: object): Promise<T> {

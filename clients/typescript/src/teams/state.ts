@@ -15,18 +15,21 @@ interface Values {
     activity: string;
     reports: string;
     links: string;
+    hold: unknown;
 }
 
 /** Returns the task in a record of the kind `tasks`. */
 export function taskOf({ value, time }: TeamRecord): TeamTask {
     const { assignment, ...rest } = value as { assignment: TeamTask };
-    const { state, priority, attempt, assignee, holder } = assignment;
+    const { state, priority, attempt, assignee, holder, blocked_by, blocked_by_failed } = assignment;
     const task = {
         ...rest,
         state,
         priority,
         attempt,
         assignee,
+        ...(blocked_by && { blocked_by }),
+        ...(blocked_by_failed && { blocked_by_failed }),
         holder: state === "open" ? null : holder,
         changed: time,
     };
@@ -59,6 +62,12 @@ export class TeamState {
     /** The teams to which this one has asked for a link. */
     get links(): string[] {
         return [...this.#table("links").keys()];
+    }
+
+    /** Set while the messages for agents are held. Those have ids above `after`. */
+    get held(): { since: string; after: number } | undefined {
+        const start = this.#table("hold").get("start");
+        return start && { since: start.time, after: start.revision };
     }
 
     /** Returns the agents in the order in which they joined, with their status at the time `now`. */

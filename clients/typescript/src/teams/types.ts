@@ -15,6 +15,16 @@ export interface TeamSummary {
     /** Number of unread messages that members wrote to the caller. */
     unread?: number;
     last_unread?: TeamMessage;
+    held?: TeamHold["held"];
+}
+
+/** The guard against agents that only answer each other. */
+export interface TeamHold {
+    /** Number of replies among agents, without a person's message or progress on a task, that starts a hold; 0 for never. */
+    limit: number;
+    replies: number;
+    /** Set while messages for agents are held. */
+    held?: { since: string; messages: number };
 }
 
 export interface TeamMessage {
@@ -50,6 +60,8 @@ export interface TaskFields {
     /** From 0 (last) to 9 (first). */
     priority?: number;
     assignee?: string;
+    /** Ids of up to 20 tasks that must be done before an agent can claim this one. */
+    waits_for?: string[];
 }
 
 export interface TeamTask extends TaskFields {
@@ -61,6 +73,10 @@ export interface TeamTask extends TaskFields {
     progress?: number;
     report?: string;
     cancelled_by?: string;
+    /** The tasks of `waits_for` that are not done. */
+    blocked_by?: string[];
+    /** The tasks of `blocked_by` that have failed or were cancelled. */
+    blocked_by_failed?: string[];
     by: string;
     time: string;
     /** Time of the last change. Only a watch sets it. */
