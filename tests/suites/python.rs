@@ -28,6 +28,7 @@ files!(
     chart,
     cluster_token,
     confinement,
+    container_databases,
     damaged_backups,
     edges,
     grants,

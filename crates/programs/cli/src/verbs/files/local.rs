@@ -3,6 +3,7 @@
 //! Paths come from other participants, and other programs may change the folder at any time. Each path is therefore
 //! opened name by name from the folder's descriptor, without following a symbolic link.
 
+mod database;
 mod draft;
 mod exclusion;
 mod stamp;
@@ -24,6 +25,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::last_name;
+pub use database::{Restless, owner_of_side, side_files};
 pub use draft::Draft;
 pub use exclusion::Exclusion;
 pub use stamp::{Kind, PRIVATE, Stamp, is_labelled_private};

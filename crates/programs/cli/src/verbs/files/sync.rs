@@ -4,6 +4,7 @@
 //! path that has changed, and runs the [`steps`]. It may be killed at any point: the next one finds equal files by their
 //! content.
 
+mod databases;
 mod guard;
 mod listing;
 mod mounted;

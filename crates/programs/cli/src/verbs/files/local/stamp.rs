@@ -32,6 +32,9 @@ pub struct Stamp {
     /// The inode's change time, which no program can set. Versions before 0.4.0 stored neither it nor the kind.
     pub changed: Option<(i64, i64)>,
     pub kind: Option<Kind>,
+    /// The size and change time of the log, for a database that is incomplete without it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_changed: Option<(u64, (i64, i64))>,
 }
 
 impl Kind {
@@ -69,6 +72,7 @@ impl Stamp {
             modified: (stat.st_mtime, stat.st_mtime_nsec as _),
             changed: Some((stat.st_ctime, stat.st_ctime_nsec as _)),
             kind: Some(kind),
+            log_changed: None,
         })
     }
 

@@ -11,20 +11,25 @@ impl Folder {
     }
 }
 
-/// Linux grants a read lease only for a file without writers, in whatever container they are. Closing the file ends it.
 #[cfg(target_os = "linux")]
-#[expect(unsafe_code, reason = "rustix and nix have no leases")]
 fn is_lease_refused(file: File) -> bool {
-    const F_SETSIG: i32 = 10;
-    let descriptor = std::os::fd::AsRawFd::as_raw_fd(&file);
-    // SAFETY: the descriptor is open, and both commands take only a number.
-    let control = |command: i32, number: i32| unsafe { libc::fcntl(descriptor, command, number) };
     // NFS refuses leases for other reasons too.
     rustix::fs::fstatfs(&file).is_ok_and(|disk| disk.f_type != rustix::fs::NFS_SUPER_MAGIC)
-        // A writer that comes meanwhile causes a signal, and the usual one would end this process.
-        && control(F_SETSIG, libc::SIGURG) == 0
-        && control(libc::F_SETLEASE, libc::F_RDLCK) != 0
-        && std::io::Error::last_os_error().kind() == std::io::ErrorKind::WouldBlock
+        && take_lease(&file).is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
+}
+
+/// Linux grants a read lease only for a file without writers, in whatever container they are. A later writer waits
+/// until the file is closed, or for `fs.lease-break-time`.
+#[cfg(target_os = "linux")]
+#[expect(unsafe_code, reason = "rustix and nix have no leases")]
+pub(super) fn take_lease(file: &File) -> std::io::Result<()> {
+    const F_SETSIG: i32 = 10;
+    let descriptor = std::os::fd::AsRawFd::as_raw_fd(file);
+    // SAFETY: the descriptor is open, and both commands take only a number.
+    let control = |command: i32, number: i32| unsafe { libc::fcntl(descriptor, command, number) };
+    // That writer causes a signal, and the usual one would end this process.
+    let is_granted = control(F_SETSIG, libc::SIGURG) == 0 && control(libc::F_SETLEASE, libc::F_RDLCK) == 0;
+    if is_granted { Ok(()) } else { Err(std::io::Error::last_os_error()) }
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -10,12 +10,12 @@ use std::time::Instant;
 use anyhow::Result;
 use futures::{StreamExt, stream};
 
-use super::plan::Step;
+use super::plan::{Sides, Step};
 use super::state::{Change, Synced};
-use super::view::View;
+use super::view::{RETRY_AFTER, View};
 use super::{Syncer, guard};
 use crate::verbs::files::last_name;
-use crate::verbs::files::local::{MISNAMED, Skipped, below, folders_above, is_mark};
+use crate::verbs::files::local::{MISNAMED, Restless, Skipped, below, folders_above, is_mark, side_files};
 use crate::verbs::files::progress::{self, CONCURRENT_FILES};
 
 /// Number of steps whose results are recorded at once.
@@ -77,7 +77,13 @@ impl Pass<'_> {
         self.run_steps(&transfers).await?;
         self.finish_moves(moves).await?;
         self.view.changed.extend(postponed.into_keys().chain(late.into_keys()));
-        self.view.failed.extend(self.failures.keys().map(|path| (path.clone(), Instant::now())));
+        for (path, error) in &self.failures {
+            if error.is::<Restless>() {
+                self.view.changed.insert(path.clone());
+            } else {
+                self.view.failed.insert(path.clone(), Instant::now());
+            }
+        }
         Ok(self.failures)
     }
 
@@ -101,29 +107,47 @@ impl Pass<'_> {
 
     /// Decides anew for the changed paths.
     fn plan(&mut self, steps: &mut Steps) {
-        let Syncer { folder, arguments, .. } = self.syncer;
+        let mut databases = BTreeSet::new();
         for path in std::mem::take(&mut self.view.changed) {
-            steps.remove(&path);
-            self.view.failed.remove(&path);
-            if self.view.local.is_unknown(&path) {
-                continue;
-            }
-            match self.view.sides(&path).decide(|| folder.checksums(&path)) {
-                Ok(Some(Step::Upload(_) | Step::DeleteRemote)) if arguments.read_only => {}
-                Ok(Some(Step::DeleteRemote)) if self.view.is_misnamed(&path) => {
-                    self.view.failed.insert(path, Instant::now());
-                }
-                Ok(Some(Step::Download)) if arguments.for_container && folder.has_writer(&path) => {
-                    steps.insert(path, Step::SetAside);
-                }
-                Ok(Some(Step::DeleteLocal)) if arguments.for_container && folder.has_writer(&path) => {
-                    let kind = self.view.sides(&path).local.and_then(|local| local.kind);
-                    steps.insert(path, Step::Upload(kind));
-                }
-                Ok(step) => steps.extend(step.map(|step| (path, step))),
-                Err(error) => drop(self.failures.insert(path, error)),
+            if let Some(database) = self.syncer.database_of(self.view, &path) {
+                databases.insert(database.to_owned());
+            } else {
+                self.plan_path(steps, path, |syncer, sides, path| syncer.decide_file(sides, path));
             }
         }
+        // A database that the room has refused changes on, and would be copied in vain in every pass.
+        databases.retain(|path| self.view.failed.get(path).is_none_or(|time| time.elapsed() >= RETRY_AFTER));
+        for path in databases {
+            self.syncer.restamp(self.view, &path);
+            let step = self.plan_path(steps, path.clone(), |syncer, sides, path| syncer.decide_database(sides, path));
+            for side in side_files(&path) {
+                self.plan_path(steps, side, |syncer, sides, path| syncer.decide_side(sides, path, step));
+            }
+        }
+    }
+
+    fn plan_path(
+        &mut self,
+        steps: &mut Steps,
+        path: String,
+        decide: impl FnOnce(&Syncer, Sides<'_>, &str) -> Result<Option<Step>>,
+    ) -> Option<Step> {
+        steps.remove(&path);
+        self.view.failed.remove(&path);
+        if self.view.local.is_unknown(&path) {
+            return None;
+        }
+        match decide(self.syncer, self.view.sides(&path), &path) {
+            Ok(Some(Step::DeleteRemote)) if self.view.is_misnamed(&path) => {
+                self.view.failed.insert(path, Instant::now());
+            }
+            Ok(step) => {
+                steps.extend(step.map(|step| (path, step)));
+                return step;
+            }
+            Err(error) => drop(self.failures.insert(path, error)),
+        }
+        None
     }
 
     /// Returns the new names by the old ones, for the moved files whose old names are in the way of no upload.
@@ -191,9 +215,12 @@ impl Pass<'_> {
                 _ => {}
             }
         }
+        let databases = obstacles.iter().filter(|path| self.syncer.is_database(path));
+        let sides: Vec<_> = databases.flat_map(|path| side_files(path)).collect();
         // Forget them first. After a crash, their absence would otherwise count as a deletion.
         let forgotten =
             obstacles.iter().flat_map(|path| below(&self.view.state.files, path).map(String::as_str).chain([*path]));
+        let forgotten = forgotten.chain(sides.iter().map(String::as_str));
         self.view.state.record(forgotten.map(|path| (path.to_owned(), None)).collect(), state_folder)?;
         for path in obstacles {
             match self.syncer.set_aside(path) {
@@ -201,6 +228,7 @@ impl Pass<'_> {
                 Err(error) => drop(self.failures.insert(path.to_owned(), error)),
             }
         }
+        sides.iter().for_each(|side| self.view.reread(folder, side));
         Ok(())
     }
 
@@ -229,9 +257,22 @@ impl Pass<'_> {
                 }
             }
             drop(runs);
+            self.forget_replaced_sides(
+                done.iter().map(|(path, _)| *path).filter(|path| matches!(steps[*path], Step::Upload(_))),
+            )?;
             self.record(done).and(result)?;
         }
         Ok(())
+    }
+
+    /// The upload of a database has deleted its side files in the room, which is no reason to delete the local ones.
+    fn forget_replaced_sides<'a>(&mut self, uploaded: impl Iterator<Item = &'a String>) -> Result<()> {
+        let View { state, remote, .. } = self.view;
+        let is_known = |side: &String| remote.files.contains_key(side) || state.files.contains_key(side);
+        let databases = uploaded.filter(|path| side_files(path).iter().any(is_known) && self.syncer.is_database(path));
+        let sides: Vec<_> = databases.flat_map(|path| side_files(path)).collect();
+        sides.iter().for_each(|side| remote.set(side, None));
+        state.record(sides.into_iter().map(|side| (side, None)).collect(), &self.syncer.state_folder)
     }
 
     /// Records which side each step will change, in case its result is never recorded.

@@ -3,17 +3,18 @@
 use std::io::Read;
 
 use anyhow::{Context, Result, ensure};
+use conclave_client::UploadOptions;
 use conclave_proto::v1::file_condition::Kind as Condition;
 use conclave_proto::v1::{DeleteFileRequest, File, FileCondition};
 use indicatif::ProgressBar;
 use serde_json::json;
 
 use super::Syncer;
-use super::plan::Step;
+use super::plan::{Sides, Step};
 use super::view::View;
 use crate::flags::Output;
 use crate::verbs::files::last_name;
-use crate::verbs::files::local::{Kind, PRIVATE, Stamp, is_labelled_private, is_mark};
+use crate::verbs::files::local::{Kind, PRIVATE, Stamp, is_labelled_private, is_mark, side_files};
 use crate::verbs::files::remote::send;
 use crate::verbs::print;
 
@@ -25,10 +26,24 @@ const MAX_STEM_BYTES: usize = 237;
 pub type Agreed = Option<(File, Stamp)>;
 
 impl Syncer {
+    /// A container's file is neither replaced nor deleted while a program has it open for writing.
+    pub(super) fn decide_file(&self, sides: Sides<'_>, path: &str) -> Result<Option<Step>> {
+        let is_open = || self.arguments.for_container && self.folder.has_writer(path);
+        Ok(match sides.decide(|| self.folder.checksums(path))? {
+            Some(Step::Upload(_) | Step::DeleteRemote) if self.arguments.read_only => None,
+            Some(Step::Download) if is_open() => Some(Step::SetAside),
+            Some(Step::DeleteLocal) if is_open() => Some(Step::Upload(sides.local.and_then(|local| local.kind))),
+            step => step,
+        })
+    }
+
     /// Runs any step but [`Step::SetAside`].
     pub(super) async fn run_step(&self, path: &str, step: Step, view: &View, bar: &ProgressBar) -> Result<Agreed> {
         let sides = view.sides(path);
         let agreed = match (step, sides.local, sides.remote) {
+            (Step::Upload(kind), Some(local), _) if self.is_database(path) => {
+                Some((Box::pin(self.upload_database(path, kind, view, bar)).await?, local))
+            }
             (Step::Upload(kind), Some(local), replaces) => {
                 Some((self.upload(path, local, kind, replaces, bar).await?, local))
             }
@@ -47,6 +62,12 @@ impl Syncer {
     /// Gives a file, link or folder a name that marks a conflict, and returns the new path.
     pub(super) fn set_aside(&self, path: &str) -> Result<String> {
         let copy = format!("{}{:08x}", start_of_copies(path), getrandom::u32()?);
+        let is_database = self.is_database(path);
+        for (side, new_path) in side_files(path).iter().zip(side_files(&copy)).filter(|_| is_database) {
+            if self.folder.stamp(side)?.is_some() {
+                self.folder.rename(side, last_name(&new_path))?;
+            }
+        }
         self.folder.rename(path, last_name(&copy))?;
         self.report(Step::SetAside, &copy);
         Ok(copy)
@@ -87,7 +108,22 @@ impl Syncer {
         bar: &ProgressBar,
     ) -> Result<File> {
         let source = self.folder.read(path)?.take(local.size_bytes);
-        let mut options = self.remote.upload_options(&self.in_room(path), Some(local.size_bytes));
+        let mut writer = self.remote.client.upload(self.upload_options(path, local.size_bytes, kind, replaces));
+        if let Err(error) = send(source, &mut writer, bar).await.and_then(|()| self.expect_sent(path, local)) {
+            writer.abort().await;
+            return Err(error);
+        }
+        Ok(writer.finish().await?)
+    }
+
+    pub(super) fn upload_options(
+        &self,
+        path: &str,
+        size: u64,
+        kind: Option<Kind>,
+        replaces: Option<&File>,
+    ) -> UploadOptions {
+        let mut options = self.remote.upload_options(&self.in_room(path), Some(size));
         let condition = replaces.map_or(Condition::Absent(true), |file| Condition::Etag(file.etag.clone()));
         options.condition = Some(FileCondition { kind: Some(condition) });
         if let Some(file) = replaces {
@@ -96,12 +132,7 @@ impl Syncer {
         }
         options.metadata.extend(kind.map(Kind::label));
         options.metadata.extend(self.folder.is_private(path).then(|| (PRIVATE.0.into(), PRIVATE.1.into())));
-        let mut writer = self.remote.client.upload(options);
-        if let Err(error) = send(source, &mut writer, bar).await.and_then(|()| self.expect_sent(path, local)) {
-            writer.abort().await;
-            return Err(error);
-        }
-        Ok(writer.finish().await?)
+        options
     }
 
     async fn download(
@@ -150,13 +181,13 @@ impl Syncer {
     /// older stamp, which makes the next pass upload it again.
     fn expect_sent(&self, path: &str, sent: Stamp) -> Result<()> {
         let has_grown = |now: Stamp| now.inode == sent.inode && now.size_bytes > sent.size_bytes;
-        if self.arguments.for_container && self.folder.stamp(path)?.is_some_and(has_grown) {
+        if self.arguments.for_container && self.folder.stamp(path)?.is_some_and(has_grown) && !self.is_database(path) {
             return Ok(());
         }
         self.expect(path, Some(sent))
     }
 
-    fn in_room(&self, path: &str) -> String {
+    pub(super) fn in_room(&self, path: &str) -> String {
         self.arguments.path.prefix() + path
     }
 }

@@ -16,7 +16,7 @@ use crate::verbs::files::local::{Folder, Kind, Skipped, Tree, is_mark};
 /// a pause of this many times the duration of reading it.
 const PAUSE_PER_SCAN: u32 = 500;
 /// Time after which a path that has failed is tried again, if it has not changed.
-const RETRY_AFTER: Duration = Duration::from_secs(10);
+pub const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 pub struct View {
     pub state: State,
