@@ -1,4 +1,4 @@
-//! Runs `tests/containers/test_commands.py`, which uses `conclave room container` with an engine and two gateways.
+//! Runs the tests in `tests/containers`, which use `conclave room container` and services with an engine.
 
 use std::time::Duration;
 
@@ -10,18 +10,23 @@ use tokio::process::Command;
 
 #[test]
 fn commands_for_containers_and_images_work_across_gateways() {
-    run("test", None);
+    run("test_commands.py", "test", None);
+}
+
+#[test]
+fn containers_can_be_left_alone() {
+    run("test_unattended.py", "test", None);
 }
 
 #[test]
 fn interrupted_and_repeated_jobs_remove_a_container_after_its_last_files() {
-    run("the_end_of_a_run_removes", Some("container-"));
+    run("test_commands.py", "the_end_of_a_run_removes", Some("container-"));
 }
 
 /// Runs the tests whose names contain `words`.
-fn run(words: &str, disturbed_jobs: Option<&str>) {
-    enclosed(&[Need::Engine], Duration::from_secs(400), || async {
-        let script = checkout::root().join("tests/containers/test_commands.py");
+fn run(file: &str, words: &str, disturbed_jobs: Option<&str>) {
+    enclosed(&[Need::Engine], Duration::from_secs(700), || async {
+        let script = checkout::root().join("tests/containers").join(file);
         let mut python = Command::new("python3");
         python
             .arg("-B")

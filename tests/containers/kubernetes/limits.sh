@@ -26,7 +26,21 @@ prints 'the item' conclave room files get $room done.txt -
 prints saved conclave room files get $room last.txt -
 echo "checked: a schedule started the service, which wrote its files and ended with the room's run"
 
-# Each `exec` prolongs the room's run.
+# The job outlasts the quiet time and its confirmation.
+conclave room container run $room "$image" --id job --env HOME=/etc/skel -- bash -c \
+    'sleep 70; cd; mkdir .local && test -s .bashrc && head -c 100M /dev/zero >/dev/shm/a && echo finished'
+eventually prints finished conclave room container logs $room job
+eventually nothing_is_left
+prints finished conclave room container logs $room job
+echo "checked: a job keeps its run, has a home and shared memory, and leaves its log"
+
+# The image has no SQLite, so this writes a header and a log without commits.
+conclave room container run $room "$image" --files /data=sql --wait -- perl -e \
+    'open D, ">/data/a.db"; print D pack("a16 n C6 x488", "SQLite format 3", 512, 2, 2, 0, 64, 32, 32);
+    open W, ">/data/a.db-wal"; print W "\0" x 99'
+prints '^\["sql/a.db"\]$' jq --compact-output 'map(.path)' < <(conclave room files list $room sql/ --output json)
+echo "checked: the sidecar stores a database without its side files"
+
 server='$s = IO::Socket::INET->new(LocalPort => 80, Listen => 5); $| = 1; print "up\n"; close $c while $c = $s->accept'
 conclave room container run $room "$image" --id box --files /data -- perl -MIO::Socket::INET -e "$server"
 eventually prints up conclave room container logs $room box

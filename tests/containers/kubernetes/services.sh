@@ -5,7 +5,7 @@
 
 deploy() {
     conclave services deploy $room - <<END
-metadata: {name: site}
+metadata: {name: site, annotations: {conclave.update: overlap}}
 ports: [{num: 8080, published: true, public: true, liveness: /}]
 container:
   image: $image
@@ -33,8 +33,6 @@ in_gateway() {
 
 conclave rooms create $room
 conclave room container run $room "$image" --id box --files /data=many -- sleep infinity
-# This keeps the run active.
-conclave room container logs $room box --follow >/dev/null 2>&1 &
 node=$(kubectl get nodes --output 'jsonpath={.items[0].metadata.name}')
 kubectl cordon --selector kubernetes.io/hostname!=$node
 deploy one
@@ -56,6 +54,9 @@ deploy two
 wait $visitor
 prints '^one.two$' sort --unique "$answers"
 eventually prints saved conclave room files get $room site/one -
+prints '^True$' kubectl --namespace $tenants get pods \
+    --output 'jsonpath={..conditions[?(@.type=="conclave/announced")].status}'
+eventually prints '^two$' inside "$get get site 8080"
 echo "checked: none of $(wc -l <"$answers") requests failed during an update"
 kubectl uncordon --selector kubernetes.io/hostname
 

@@ -2,10 +2,26 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net};
 
 /// Length of the prefix that the IPv6 addresses of one site share. It is the default size of a VPC at Amazon.
 const SITE_PREFIX_BITS: u32 = 56;
+/// Follows IANA's registry of special-purpose addresses.
+const NOT_PUBLIC_V4: [Ipv4Net; 13] = [
+    range([0, 0, 0, 0], 8),
+    range([10, 0, 0, 0], 8),
+    range([100, 64, 0, 0], 10),
+    range([127, 0, 0, 0], 8),
+    range([169, 254, 0, 0], 16),
+    range([172, 16, 0, 0], 12),
+    range([192, 0, 0, 0], 24),
+    range([192, 0, 2, 0], 24),
+    range([192, 168, 0, 0], 16),
+    range([198, 18, 0, 0], 15),
+    range([198, 51, 100, 0], 24),
+    range([203, 0, 113, 0], 24),
+    range([224, 0, 0, 0], 3),
+];
 
 /// Allows public addresses, and the further ranges that the operator has listed. The default lists none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -41,6 +57,13 @@ impl AddressRule {
         is_public || self.lists(address)
     }
 
+    /// Returns the rule for a packet filter: the IPv4 ranges that are allowed, and those that are refused otherwise.
+    pub fn ipv4_ranges(&self) -> (Vec<Ipv4Net>, Vec<Ipv4Net>) {
+        let listed =
+            self.allowed.iter().filter_map(|range| if let IpNet::V4(range) = range { Some(*range) } else { None });
+        (listed.collect(), NOT_PUBLIC_V4.into())
+    }
+
     /// Like [`AddressRule::allows`], for a connection from `source`. Pods and private networks often have global IPv6
     /// addresses, so those of the source's own site do not count as public.
     pub(crate) fn allows_from(&self, source: Option<Ipv6Addr>, address: IpAddr) -> bool {
@@ -59,18 +82,12 @@ fn is_same_site(one: Ipv6Addr, other: Ipv6Addr) -> bool {
     (one.to_bits() ^ other.to_bits()).leading_zeros() >= SITE_PREFIX_BITS
 }
 
-/// Follows IANA's registry of special-purpose addresses.
+const fn range(start: [u8; 4], prefix_bits: u8) -> Ipv4Net {
+    Ipv4Net::new_assert(Ipv4Addr::from_octets(start), prefix_bits)
+}
+
 fn is_public_v4(address: Ipv4Addr) -> bool {
-    // "This network", carrier-grade NAT, protocol assignments, benchmarks, multicast and the reserved rest.
-    let is_special = matches!(
-        address.octets(),
-        [0, ..] | [100, 64..=127, ..] | [192, 0, 0, _] | [198, 18..=19, ..] | [224..=255, ..]
-    );
-    !(is_special
-        || address.is_loopback()
-        || address.is_private()
-        || address.is_link_local()
-        || address.is_documentation())
+    !NOT_PUBLIC_V4.iter().any(|range| range.contains(&address))
 }
 
 fn is_public_v6(address: Ipv6Addr) -> bool {

@@ -86,6 +86,7 @@ const NEEDS: &[Need] = &[
     wanted(Purpose::FullForm, "Docker", DOCKER, || ["dockerd", "docker"].into_iter().all(is_program_installed)),
     wanted(Purpose::FullForm, "Podman", PODMAN, has_podman),
     wanted(Purpose::FullForm, "a registry of images", "docker-registry", || is_program_installed("docker-registry")),
+    wanted(Purpose::FullForm, "SQLite's shell", "sqlite3", || is_program_installed("sqlite3")),
     wanted(Purpose::FullForm, "systemd", "systemd", || is_program_installed("/usr/lib/systemd/systemd")),
     wanted(Purpose::FullForm, "dpkg-shlibdeps", "dpkg-dev", || is_program_installed("dpkg-shlibdeps")),
     wanted(Purpose::Release, "mmdebstrap", "mmdebstrap", || is_program_installed("mmdebstrap")),

@@ -29,6 +29,9 @@ pub async fn project_storage(actor: &Actor) -> Result<Room, ClientError> {
 
 /// Opens streams to the container with the resource name `name`.
 pub trait ContainerStreams: Send + Sync {
+    /// Fails with `CONTAINERS_UNSUPPORTED` if the cluster runs no containers.
+    fn require_backend(&self) -> Result<(), ClientError>;
+
     /// Checks the caller's room and its scope `manage=containers`. The stream ends with the caller's credential.
     fn attach(&self, caller: Caller, name: String, target: Target) -> BoxFuture<'_, Result<Attachment, ClientError>>;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Subcommand;
-use conclave_containers::{REACHED, UNREACHED, toolbox};
+use conclave_containers::{FILTERED, PacketFilter, REACHED, UNREACHED, toolbox};
 use tokio::net::TcpStream;
 
 use crate::verbs::print;
@@ -22,10 +22,18 @@ pub enum Tool {
     Files { sockets: PathBuf },
     /// Print whether HOST:PORT accepts a connection
     Reach { address: String },
+    /// Install the packet filter of containers, given as JSON
+    Filter { rules: String },
     /// Copy this program and its libraries to the toolbox
     Install,
     /// Copy a file or folder of this image
-    Copy { from: PathBuf, to: PathBuf },
+    Copy {
+        from: PathBuf,
+        to: PathBuf,
+        /// Make an empty folder if the image has none there that can be read
+        #[arg(long)]
+        or_empty: bool,
+    },
     /// Fill a sidecar's folder
     Fill(Box<sidecar::Files>),
     /// Keep a sidecar's folder in step, and once more after SIGTERM
@@ -43,8 +51,13 @@ pub async fn run(tool: Tool) -> Result<()> {
             let connected = tokio::time::timeout(REACH_TIMEOUT, TcpStream::connect(address)).await;
             print::line(if matches!(connected, Ok(Ok(_))) { REACHED } else { UNREACHED })
         }
+        Tool::Filter { rules } => {
+            serde_json::from_str::<PacketFilter>(&rules)?.install()?;
+            print::line(FILTERED)
+        }
         Tool::Install => Ok(toolbox::install(toolbox::FOLDER.as_ref())?),
-        Tool::Copy { from, to } => copy::tree(&from, to),
+        Tool::Copy { from, to, or_empty: true } if from.read_dir().is_err() => Ok(std::fs::create_dir(to)?),
+        Tool::Copy { from, to, .. } => copy::tree(&from, to),
         Tool::Fill(files) => sidecar::complete_pass(&files, sidecar::FILL_TIME).await,
         Tool::Follow(files) => sidecar::follow(&files).await,
         Tool::CatchUp => sidecar::catch_up().await,

@@ -5,6 +5,9 @@ mod create;
 mod dockerfile;
 mod engine;
 mod exec;
+mod filter;
+mod home;
+mod host_name;
 mod images;
 mod init;
 mod log;
@@ -41,6 +44,8 @@ pub fn docker(options: DockerOptions) -> Arc<dyn Backend> {
         relays: Default::default(),
         ended: Default::default(),
         programs: Default::default(),
+        homes: Default::default(),
+        filter: Default::default(),
         options,
     })
 }
@@ -50,6 +55,8 @@ struct Docker {
     engine: Engine,
     relays: network::Relays,
     programs: init::Programs,
+    homes: home::Homes,
+    filter: tokio::sync::Mutex<filter::Installed>,
     /// Ended containers by the engine's id. They never change, and the engine's list lacks their exit codes.
     ended: Mutex<HashMap<String, Container>>,
 }
@@ -65,6 +72,10 @@ impl Backend for Docker {
         let _network = self.use_network(&spec.project).await?;
         Box::pin(self.start(&spec)).await?;
         self.inspect(&spec.id).await
+    }
+
+    async fn announce(&self, id: &str) -> Result<(), BackendError> {
+        Box::pin(self.add_deferred_name(id)).await
     }
 
     async fn list(&self, labels: &Labels) -> Result<Vec<Container>, BackendError> {
@@ -129,8 +140,13 @@ impl Backend for Docker {
 
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Connection>, BackendError> {
         let details = self.details(id).await?;
-        streams::connect(state::address(&details, "IPAddress").filter(|_| details["State"]["Running"] == true), port)
-            .await
+        let is_running = details["State"]["Running"] == true;
+        let address = state::address(&details, "IPAddress").filter(|address| is_running && !address.is_empty());
+        // An interrupted announcement leaves the container without a network, in which it would never be ready.
+        if is_running && address.is_none() {
+            self.announce(id).await?;
+        }
+        streams::connect(address, port).await
     }
 
     async fn remove_project(&self, project: &str) -> Result<(), BackendError> {
@@ -144,15 +160,22 @@ impl Backend for Docker {
                 self.delete_image(project, &tag).await?;
             }
         }
-        self.remove_network(project).await
+        self.remove_network(project).await?;
+        self.renew_filter(false).await
     }
 
-    async fn remove_idle_networks(&self) -> Result<(), BackendError> {
-        self.prune_networks().await
+    async fn tidy_networks(&self) -> Result<(), BackendError> {
+        let creation = lock(&self.locks(), network::CREATION_LOCK).await?;
+        self.prune_networks().await?;
+        drop(creation);
+        let containers = self.list(&Labels::new()).await?;
+        self.renew_filter(containers.iter().any(|container| container.state == State::Running)).await
     }
 
     async fn run_tool(&self, tool: Tool<'_>) -> Result<String, BackendError> {
-        self.tool_output(tool).await
+        let Tool::Reach { project, .. } = tool else { return self.tool_output(tool, None).await };
+        let _network = self.use_network(project).await?;
+        self.tool_output(tool, Some(&Box::pin(self.prepare_network(project)).await?)).await
     }
 }
 

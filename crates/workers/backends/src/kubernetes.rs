@@ -88,6 +88,16 @@ impl Backend for Kubernetes {
         started
     }
 
+    async fn announce(&self, id: &str) -> Result<(), BackendError> {
+        if self.pod(id).await?.spec["readinessGates"].is_null() {
+            return Ok(());
+        }
+        let fields = json!({ "status": { "conditions": [{ "type": manifest::ANNOUNCED, "status": "True" }] } });
+        call(self.pods.patch_status(&self.name(id)?, &PatchParams::default(), &Patch::Strategic(fields)))
+            .await
+            .map(drop)
+    }
+
     async fn list(&self, labels: &Labels) -> Result<Vec<Container>, BackendError> {
         let selector = labels::selector(&self.options.cluster, labels).join(",");
         let mut request = ListParams::default().labels(&selector).limit(PAGE_SIZE);

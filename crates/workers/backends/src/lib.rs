@@ -9,6 +9,7 @@ mod kill;
 mod kubernetes;
 mod labels;
 mod options;
+mod packet_filter;
 mod port;
 mod reference;
 mod resolver;
@@ -22,7 +23,8 @@ pub use docker::docker;
 pub use error::BackendError;
 pub use kill::kill;
 pub use kubernetes::kubernetes;
-pub use options::{Capabilities, DockerOptions, GATEWAY_HOST, KubernetesOptions, Limits};
+pub use options::{Capabilities, DockerOptions, GATEWAY_HOST, KubernetesOptions, Limits, Reach};
+pub use packet_filter::{FILTERED, PacketFilter};
 pub use port::{
     Backend, Build, Chunks, Connection, Container, Exec, ExecOutput, Image, Images, Input, Logs, Process, State, Stop,
     TerminalSize, Tool,

@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use ipnet::Ipv4Net;
+
 use crate::AllowedImages;
 
 /// Host name by which a container on a Docker engine reaches the engine's machine.
@@ -33,6 +35,17 @@ impl Default for Limits {
     }
 }
 
+/// The addresses to which containers on a Docker engine may connect, beside their project's containers and DNS.
+#[derive(Clone, Debug, Default)]
+pub struct Reach {
+    /// The ranges that are not public.
+    pub refused: Vec<Ipv4Net>,
+    /// The exceptions to `refused`.
+    pub allowed: Vec<Ipv4Net>,
+    /// Further exceptions: hosts, or [`GATEWAY_HOST`], each with a port.
+    pub servers: Vec<(String, u16)>,
+}
+
 #[derive(Clone, Debug)]
 pub struct DockerOptions {
     /// Tells apart the clusters that share an engine.
@@ -46,6 +59,8 @@ pub struct DockerOptions {
     pub relay_to: Option<SocketAddr>,
     /// Takes the folders that this process cannot remove, because another user owns parts of them.
     pub trash: PathBuf,
+    /// `None` leaves the packets of containers to the machine's own firewall.
+    pub reach: Option<Reach>,
     pub capabilities: Capabilities,
     pub allowed_images: AllowedImages,
     pub limits: Limits,

@@ -28,6 +28,9 @@ pub trait Backend: Images + Send + Sync + 'static {
     /// A failed run removes its container. An interrupted one may leave it in [`State::Created`].
     async fn run(&self, spec: ContainerSpec) -> Result<Container, BackendError>;
 
+    /// Lets a deferred host name lead to the container. Does nothing if it has none, or has ended.
+    async fn announce(&self, id: &str) -> Result<(), BackendError>;
+
     /// Lists the containers, also ended ones, that have all the labels, ordered by id.
     async fn list(&self, labels: &Labels) -> Result<Vec<Container>, BackendError>;
 
@@ -58,8 +61,8 @@ pub trait Backend: Images + Send + Sync + 'static {
         Ok(())
     }
 
-    /// Frees the address ranges of the projects without running containers.
-    async fn remove_idle_networks(&self) -> Result<(), BackendError> {
+    /// Frees the address ranges of the projects without running containers, and renews the packet filter of the others.
+    async fn tidy_networks(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
@@ -75,6 +78,8 @@ pub enum Tool<'a> {
     Files { folder: &'a Path, sockets: &'a Path },
     /// Connects to `host:port` as a container of the project would.
     Reach { project: &'a str, address: &'a str },
+    /// Installs a [`PacketFilter`](crate::PacketFilter), given as JSON, in the machine's network.
+    Filter { rules: &'a str },
 }
 
 /// The images of each project. Kubernetes keeps none, and refuses to list or change them.

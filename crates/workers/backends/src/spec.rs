@@ -23,7 +23,7 @@ pub struct ContainerSpec {
     pub working_dir: Option<String>,
     pub environment: BTreeMap<String, String>,
     pub mounts: Vec<Mount>,
-    /// `/tmp` is writable in any case.
+    /// `/tmp`, `/dev/shm` and `$HOME` are writable in any case.
     pub writable_root: bool,
     /// Replaces the limits of the back end.
     pub limits: Option<Limits>,
@@ -33,11 +33,19 @@ pub struct ContainerSpec {
     pub group: String,
     /// The DNS label by which the container's group finds it.
     pub host_name: Option<String>,
+    /// True if that label leads here only after [`Backend::announce`](crate::Backend::announce).
+    pub defers_host_name: bool,
 }
 
 impl ContainerSpec {
     pub(crate) fn mounts_tmp(&self) -> bool {
         self.mounts.iter().any(|mount| Path::new(&mount.path) == Path::new("/tmp"))
+    }
+
+    /// True if the path is `/tmp`, or lies in a mount.
+    pub(crate) fn has_mount_at(&self, path: &str) -> bool {
+        let path = Path::new(path);
+        path == Path::new("/tmp") || self.mounts.iter().any(|mount| path.starts_with(&mount.path))
     }
 }
 

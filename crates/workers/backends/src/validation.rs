@@ -44,7 +44,7 @@ pub fn check(spec: &ContainerSpec) -> Result<(), BackendError> {
 }
 
 /// Podman joins the fields of a mount with commas and splits them again, so a comma could name another source.
-fn is_mount_path(path: &str) -> bool {
+pub(crate) fn is_mount_path(path: &str) -> bool {
     let mut parts = path.split('/').filter(|part| !matches!(*part, "" | "."));
     path.starts_with('/')
         && !path.contains(|letter: char| letter.is_control() || ",:\"".contains(letter))

@@ -40,6 +40,7 @@ async fn beside_engine() -> Result<()> {
         socket: folder.path().join("socket"),
         folder: folder.path().into(),
         trash: folder.path().join("trash"),
+        reach: None,
         capabilities: Capabilities::None,
         allowed_images: AllowedImages::default(),
         relay_to: Some("127.0.0.1:7080".parse()?),

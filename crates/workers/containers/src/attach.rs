@@ -23,7 +23,7 @@ use crate::engine::Engine;
 use crate::error::{failure, need, of_backend};
 use crate::name::{Name, SEALED, label, to_message};
 use crate::service::CONTAINERS;
-use crate::{Containers, Result, folders, run};
+use crate::{Containers, Result, folders, logs, run};
 
 const KILL_AGAIN_AFTER: Duration = Duration::from_secs(2);
 const KILL_ATTEMPTS: usize = 4;
@@ -36,6 +36,10 @@ type Outputs = BoxStream<'static, Result<Output>>;
 type Ends = (Outputs, BoxFuture<'static, ()>);
 
 impl ContainerStreams for Containers {
+    fn require_backend(&self) -> Result<()> {
+        self.options().map(drop)
+    }
+
     fn attach(&self, caller: Caller, name: String, target: Target) -> BoxFuture<'_, Result<Attachment>> {
         Box::pin(async move {
             let name = Name::parse(&caller.project, &name)?;
@@ -105,7 +109,13 @@ async fn open(
     let key = name.key();
     match target {
         Target::Log { follow, tail } => {
-            let log = engine.backend.logs(&key, Logs { follow, tail }).await.map_err(of_backend)?;
+            let log = match engine.backend.logs(&key, Logs { follow, tail }).await {
+                Ok(log) => log,
+                Err(error) => {
+                    let kept = Box::pin(logs::kept_instead(engine, name, tail, of_backend(error))).await?;
+                    stream::iter([Ok(kept.log.into())]).boxed()
+                }
+            };
             Ok((log.map_ok(Output::Bytes).map_err(of_backend).boxed(), pending().boxed()))
         }
         Target::Exec { command, terminal } => {

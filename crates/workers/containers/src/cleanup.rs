@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use conclave_backends::{BackendError, Container, State, Stop};
 use conclave_edge::Transaction;
+use conclave_proto::v1::GetRunRequest;
 use conclave_worker::{Dispatch, Event, Job, JobKind, Next, Worker};
 use futures::future::{join, join_all};
 
 use crate::engine::Engine;
 use crate::error::of_backend;
-use crate::name::{Name, PROJECT, ROOM, RUN, label};
+use crate::name::{Name, PROJECT, ROOM, RUN, SERVICE, is_started_by_user, label, to_message};
 use crate::run::active_run;
 use crate::{Containers, Result, folders, lease, logs};
 
@@ -25,6 +26,14 @@ const TIDY_INTERVAL: Duration = Duration::from_secs(5);
 const TIDY_ROUNDS: u32 = 12;
 const FIRST_CHECK_MS: u64 = 5_000;
 const CHECK_INTERVAL_MS: u64 = 60_000;
+
+/// The cause of a removal. Only a request also removes the log of a container without a service.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Occasion {
+    Request,
+    EndOfRun,
+    Shutdown,
+}
 
 /// Lets the worker remove containers, and keep their folders in step. Must be called inside a tokio runtime.
 pub fn add_jobs(worker: &mut Worker, containers: &Containers) {
@@ -62,7 +71,9 @@ impl Containers {
         let engine = self.engine().await?;
         *engine.accepts_starts.write().await = false;
         let all = engine.list(&[]).await?;
-        let removals = join_all(all.iter().map(|container| remove(&engine, container, Stop::Gracefully))).await;
+        let removals =
+            join_all(all.iter().map(|container| remove(&engine, container, Stop::Gracefully, Occasion::Shutdown)))
+                .await;
         removals.into_iter().collect::<Result<()>>()?;
         // This process's user may be unable to delete the data folder otherwise.
         forget_copies(&engine, "").await
@@ -70,7 +81,7 @@ impl Containers {
 }
 
 /// Ends a container, brings its last files to the room, and removes it.
-pub async fn remove(engine: &Engine, container: &Container, stop: Stop) -> Result<()> {
+pub async fn remove(engine: &Engine, container: &Container, stop: Stop, occasion: Occasion) -> Result<()> {
     if container.state == State::Running {
         match engine.backend.stop(&container.id, stop).await {
             Ok(()) | Err(BackendError::NotFound) => {}
@@ -78,12 +89,51 @@ pub async fn remove(engine: &Engine, container: &Container, stop: Stop) -> Resul
         }
     }
     let loss = save_and_remove_folders(engine, &container.id).await?;
+    let is_remembered = occasion != Occasion::Request || !label(container, SERVICE).is_empty();
     if container.state != State::Created
-        && let Err(error) = Box::pin(logs::keep(engine, container, loss)).await
+        && is_remembered
+        && let Err(error) = Box::pin(remember(engine, container, loss, occasion)).await
     {
-        tracing::info!(%error, container = container.id, "log of a service was not kept");
+        tracing::info!(%error, container = container.id, "log of a container was not kept");
     }
-    engine.backend.remove(&container.id).await.map_err(of_backend)
+    engine.backend.remove(&container.id).await.map_err(of_backend)?;
+    if is_started_by_user(container) {
+        // The container's next check repeats this.
+        let _ = Name::of(container).in_run(&engine.edge, label(container, RUN)).keep_awake(None).await;
+    }
+    Ok(())
+}
+
+/// Keeps the log and the reason of the end. `loss` describes files that did not reach the room.
+async fn remember(engine: &Engine, container: &Container, loss: Option<String>, occasion: Occasion) -> Result<()> {
+    let mut ended = engine.backend.inspect(&container.id).await.map_err(of_backend)?;
+    let stopped = match occasion {
+        Occasion::EndOfRun => stopped_with_run(engine, container).await,
+        Occasion::Shutdown if container.state == State::Running => Some("stopped with `conclave dev`".into()),
+        _ => None,
+    };
+    let reasons = Vec::from_iter([stopped, loss.or(ended.exit_reason)].into_iter().flatten());
+    ended.exit_reason = Some(reasons.join("; "));
+    let kept = logs::keep(engine, &ended).await;
+    if occasion == Occasion::EndOfRun && is_started_by_user(container) {
+        Name::of(container).in_run(&engine.edge, label(container, RUN)).record_removal(&to_message(&ended)).await?;
+    }
+    kept
+}
+
+/// Returns the reason if the container outlived its run, also if an interrupted removal has stopped it since.
+async fn stopped_with_run(engine: &Engine, container: &Container) -> Option<String> {
+    let name = format!("rooms/{}/runs/{}", label(container, ROOM), label(container, RUN));
+    let run = Box::pin(engine.edge.own_actor(&container.project).call(GetRunRequest { name })).await;
+    let end = run.ok().and_then(|found| found.run?.end_time?.try_into().ok()).unwrap_or_else(|| engine.edge.now());
+    if matches!(container.state, State::Exited { time, .. } if time < end) {
+        return None;
+    }
+    let limit = engine.options.keep_awake;
+    // The limit began before the image was pulled, and some engines report whole seconds.
+    let is_overdue = is_started_by_user(container) && container.create_time + limit.mul_f32(0.9) <= end;
+    let why = format!(", which a container delays by at most {} s (containers.keep_awake)", limit.as_secs());
+    Some(format!("stopped at the end of the room's run{}", if is_overdue { &why } else { "" }))
 }
 
 pub async fn schedule_check(engine: &Engine, name: &Name, run: &str) -> Result<()> {
@@ -126,8 +176,9 @@ async fn tidy(containers: Containers) {
         if round == TIDY_ROUNDS {
             emptied.unwrap_or_else(|error| tracing::warn!(%error, "folder of a container was not removed"));
             folders::copies::expire(root, engine.edge.now());
-            // The engine may be away.
-            let _ = engine.backend.remove_idle_networks().await;
+            if let Err(BackendError::Failed(reason)) = engine.backend.tidy_networks().await {
+                tracing::warn!(reason, "networks of containers were not tidied");
+            }
         }
     }
 }
@@ -158,6 +209,7 @@ async fn keep_if_wanted(engine: &Engine, name: Name, run: &str) -> Result<bool> 
         let container = match engine.find(&name).await? {
             None => {
                 save_and_remove_folders(engine, &name.key()).await?;
+                name.in_run(&engine.edge, run).keep_awake(None).await?;
                 // An interrupted start or removal can leave the content of mounts without a container.
                 return engine.backend.remove(&name.key()).await.map(|()| false).map_err(of_backend);
             }
@@ -168,7 +220,7 @@ async fn keep_if_wanted(engine: &Engine, name: Name, run: &str) -> Result<bool> 
         if is_active && container.state != State::Created {
             return Ok(true);
         }
-        remove(engine, &container, Stop::Gracefully).await.map(|()| false)
+        remove(engine, &container, Stop::Gracefully, Occasion::EndOfRun).await.map(|()| false)
     };
     lease::hold(engine, &name, Box::pin(work)).await
 }

@@ -65,14 +65,23 @@ impl Containers {
         self.0.options.iter().try_for_each(|options| crate::spec::check(options, request))
     }
 
+    /// Lets the host name that a request has deferred lead to its container. Can be repeated.
+    pub async fn announce(&self, project: &str, container: &str) -> Result<()> {
+        self.engine().await?.backend.announce(&Name::parse(project, container)?.key()).await.map_err(of_backend)
+    }
+
     pub(crate) async fn engine(&self) -> Result<Arc<Engine>> {
         self.0.engine.get_or_try_init(|| async { self.open().map(Arc::new) }).await.cloned()
     }
 
-    fn open(&self) -> Result<Engine> {
-        let Shared { edge, options, cluster, open_sync, .. } = &*self.0;
+    pub(crate) fn options(&self) -> Result<&Options> {
         let unset = "this cluster runs no containers: set containers.backend, or use `conclave dev --containers`";
-        let options = options.clone().ok_or_else(|| failure(ErrorReason::ContainersUnsupported, unset))?;
+        self.0.options.as_ref().ok_or_else(|| failure(ErrorReason::ContainersUnsupported, unset))
+    }
+
+    fn open(&self) -> Result<Engine> {
+        let Shared { edge, cluster, open_sync, .. } = &*self.0;
+        let options = self.options()?.clone();
         let cluster = cluster().ok_or_else(|| failure(ErrorReason::NoLeader, "no host has answered yet"))?;
         let limits = options.limits;
         let (backend, root) = match options.backend.clone() {

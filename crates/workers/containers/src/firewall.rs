@@ -54,9 +54,8 @@ pub async fn probe_gateway(options: &Options, listen: &str) -> Option<Result<boo
 }
 
 async fn probe(backend: &dyn Backend, options: &Options, project: &str) -> Result<bool, BackendError> {
-    let url = options.url_in_containers().parse::<http::Uri>().unwrap_or_default();
-    let port = url.port_u16().unwrap_or(if url.scheme_str() == Some("https") { 443 } else { 80 });
-    let address = &format!("{}:{port}", url.host().unwrap_or_default());
+    let (host, port) = options.gateway_in_containers();
+    let address = &format!("{host}:{port}");
     match backend.run_tool(Tool::Reach { project, address }).await?.as_str() {
         REACHED => Ok(true),
         UNREACHED => Ok(false),

@@ -32,7 +32,7 @@ mod tags;
 
 pub use attach_service::{ATTACH_METHOD, PATHS, service};
 pub use cleanup::add_jobs;
-pub use conclave_backends::{AllowedImages, Capabilities, Limits, Source, toolbox};
+pub use conclave_backends::{AllowedImages, Capabilities, FILTERED, Limits, PacketFilter, Source, toolbox};
 pub use engine::{ClusterId, Containers};
 pub use firewall::{FIREWALL_REMEDY, REACHED, UNREACHED, probe_gateway};
 pub use folders::{OpenSync, REUSED, SyncPass, SyncedFolder, helper};

@@ -1,13 +1,15 @@
-//! Reads the end of a container's log, and keeps that of a service after its container is removed.
+//! Reads the end of a container's log, and keeps it after the container is removed.
 //!
-//! The project's system room `logs` has a `ServiceLog` under `ROOM_UID/SERVICE/TIME-CONTAINER`.
+//! The project's system room `logs` has a `ServiceLog` under `ROOM_UID/SERVICE/TIME-CONTAINER`. The service is `-` for
+//! a container without one.
 
 use std::collections::VecDeque;
 use std::time::{Duration, UNIX_EPOCH};
 
 use conclave_backends::{Container, Logs};
+use conclave_client::ClientError;
 use conclave_edge::{Edge, ServiceContext, Transaction};
-use conclave_proto::v1::{self, ServiceLog};
+use conclave_proto::v1::{self, ErrorReason, ServiceLog};
 use conclave_records::{Collection, Store, put, rooms};
 use conclave_types::limits::{MAX_COMMIT_WRITES, MAX_PAGE_SIZE};
 use futures::TryStreamExt;
@@ -15,11 +17,14 @@ use futures::TryStreamExt;
 use crate::Result;
 use crate::engine::Engine;
 use crate::error::{at_most, invalid, of_backend};
-use crate::name::{ID, ROOM_UID, SERVICE, label, room_of, to_message};
+use crate::name::{ID, Name, ROOM_UID, SERVICE, label, room_of, to_message};
 use crate::service::LONGEST_WAIT;
 
 static LOGS: Collection = Collection { segment: "logs", purpose: "logs", noun: "log", limit: u64::MAX };
+const NO_SERVICE: &str = "-";
+/// Numbers of logs for each service, and for a room's other containers.
 const KEPT_LOGS: usize = 8;
+const KEPT_OTHER_LOGS: usize = 32;
 const KEPT_LINES: u32 = 10_000;
 const KEPT_BYTES: usize = 192 << 10;
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
@@ -40,31 +45,56 @@ pub async fn read_end(engine: &Engine, key: &str, lines: u32, max_bytes: usize) 
     Ok(text[text.ceil_char_boundary(text.len().saturating_sub(max_bytes))..].to_owned())
 }
 
-/// Keeps the log of a service's container, which has ended. `loss` describes files that did not reach the room.
-pub async fn keep(engine: &Engine, container: &Container, loss: Option<String>) -> Result<()> {
-    let [room, uid, service] = [crate::name::ROOM, ROOM_UID, SERVICE].map(|key| label(container, key));
-    if service.is_empty() || rooms::find(&engine.edge.own_actor(&container.project), room, uid).await?.is_none() {
+/// Keeps the log of a container that has ended.
+pub async fn keep(engine: &Engine, ended: &Container) -> Result<()> {
+    let [room, uid, service] = [crate::name::ROOM, ROOM_UID, SERVICE].map(|key| label(ended, key));
+    if rooms::find(&engine.edge.own_actor(&ended.project), room, uid).await?.is_none() {
         return Ok(());
     }
-    let mut ended = engine.backend.inspect(&container.id).await.map_err(of_backend)?;
-    ended.exit_reason = loss.or(ended.exit_reason);
-    let log = read_end(engine, &container.id, KEPT_LINES, KEPT_BYTES).await?;
-    let store = open(&engine.edge, &container.project);
+    let (service, most) = if service.is_empty() { (NO_SERVICE, KEPT_OTHER_LOGS) } else { (service, KEPT_LOGS) };
+    let log = read_end(engine, &ended.id, KEPT_LINES, KEPT_BYTES).await?;
+    let store = open(&engine.edge, &ended.project);
     let prefix = format!("{uid}/{service}/");
     let time_ms = ended.create_time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-    let key = format!("{time_ms:015}-{}", label(container, ID));
+    let key = format!("{time_ms:015}-{}", label(ended, ID));
     let mut transaction = Transaction::default();
     let others = Box::pin(store.room.list(&prefix, true, MAX_COMMIT_WRITES)).await?;
-    for old in others.iter().rev().filter(|other| other.key != key).skip(KEPT_LOGS - 1) {
+    for old in others.iter().rev().filter(|other| other.key != key).skip(most - 1) {
         transaction.delete(&format!("{prefix}{}", old.key));
     }
     put(
         &mut transaction,
         &format!("{prefix}{key}"),
-        &ServiceLog { container: Some(to_message(&ended)), log },
+        &ServiceLog { container: Some(to_message(ended)), log },
         Some(KEPT_FOR),
     );
     store.commit(transaction).await.map(drop)
+}
+
+/// Answers a read that has failed with the last lines of the kept log, if the container was removed and has one.
+pub async fn kept_instead(engine: &Engine, name: &Name, lines: Option<u32>, error: ClientError) -> Result<ServiceLog> {
+    if error.reason != Some(ErrorReason::RecordNotFound) {
+        return Err(error);
+    }
+    let room = match rooms::get(&engine.edge.own_actor(&name.project), &name.room).await {
+        Err(absent) if absent.reason == Some(ErrorReason::RoomNotFound) => return Err(error),
+        found => found?,
+    };
+    let store = open(&engine.edge, &name.project);
+    let prefix = format!("{}/", room.uid);
+    let all = Box::pin(store.room.list(&prefix, true, usize::MAX)).await?;
+    let own = all.iter().filter_map(|entry| {
+        let (time, id) = entry.key.rsplit_once('/')?.1.split_once('-')?;
+        (id == name.id).then_some((time, &entry.key))
+    });
+    let Some((_, key)) = own.max() else { return Err(error) };
+    // The key itself comes before all that start with it.
+    let mut kept: ServiceLog =
+        store.read_page(format!("{prefix}{key}"), 1, String::new()).await?.0.pop().ok_or(error)?;
+    let tail = kept.log.split_inclusive('\n').rev().take(lines.map_or(usize::MAX, |lines| lines as usize));
+    let start = kept.log.len() - tail.map(str::len).sum::<usize>();
+    kept.log.drain(..start);
+    Ok(kept)
 }
 
 pub async fn list(ctx: ServiceContext, request: v1::ListServiceLogsRequest) -> Result<v1::ListServiceLogsResponse> {

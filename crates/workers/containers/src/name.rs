@@ -1,9 +1,10 @@
 //! Names containers, and reads their labels. Both must survive upgrades, because containers do.
 
 use conclave_backends::{Container, State};
-use conclave_edge::refusal;
+use conclave_edge::{Edge, refusal};
 use conclave_proto::resource::RoomPath;
 use conclave_proto::v1::{self, container};
+use conclave_runs::containers::RunContainer;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -20,6 +21,7 @@ pub const DISPLAY_NAME: &str = "display-name";
 pub const IMAGE: &str = "requested-image";
 pub const PRIVATE: &str = "private";
 pub const SEALED: &str = "sealed";
+pub const ON_DEMAND: &str = "on-demand";
 pub const ROOM_UID: &str = "room-uid";
 /// The published ports, each as `PORT:ROOM_PORT` and a space.
 pub const PORTS: &str = "ports";
@@ -56,6 +58,10 @@ impl Name {
         }
     }
 
+    pub fn in_run<'a>(&'a self, edge: &'a Edge, run: &'a str) -> RunContainer<'a> {
+        RunContainer { edge, project: &self.project, room: &self.room, run, id: &self.id }
+    }
+
     /// Returns the container's id in the engine. No name in another room or project leads to the same id.
     pub fn key(&self) -> String {
         hex::encode(&Sha256::digest(format!("{}/{}/{}", self.project, self.room, self.id))[..16])
@@ -68,6 +74,11 @@ pub fn room_of(parent: &str) -> Result<String> {
 
 pub fn label<'a>(container: &'a Container, key: &str) -> &'a str {
     container.labels.get(key).map_or("", String::as_str)
+}
+
+/// False for the container of a service that a worker supervises.
+pub fn is_started_by_user(container: &Container) -> bool {
+    label(container, SERVICE).is_empty() || label(container, ON_DEMAND) == "true"
 }
 
 pub fn has_exited(container: &Container) -> bool {

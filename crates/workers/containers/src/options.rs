@@ -3,8 +3,12 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use conclave_backends::{AllowedImages, Capabilities, DockerOptions, GATEWAY_HOST, Limits};
+use conclave_backends::{AllowedImages, Capabilities, DockerOptions, GATEWAY_HOST, Limits, Reach};
+use conclave_edge::outgoing::AddressRule;
+
+const SUBMISSION_PORT: u16 = 587;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
@@ -21,6 +25,10 @@ pub struct Options {
     pub server_version: String,
     pub allowed_images: AllowedImages,
     pub capabilities: Capabilities,
+    /// The addresses that the containers of a Docker engine reach. `None` filters no packets.
+    pub outgoing: Option<AddressRule>,
+    /// Longest time for which a container that a user has started keeps its room's run active.
+    pub keep_awake: Duration,
     /// The limits of a container that asks for none.
     pub limits: Limits,
     pub max_limits: Limits,
@@ -51,6 +59,17 @@ impl Options {
         self.relay_to().map_or_else(|| self.gateway_url.clone(), |to| format!("http://{GATEWAY_HOST}:{}", to.port()))
     }
 
+    /// Returns the host and port at which containers reach a gateway.
+    pub(crate) fn gateway_in_containers(&self) -> (String, u16) {
+        let url = self.url_in_containers().parse::<http::Uri>().unwrap_or_default();
+        let port = url.port_u16().unwrap_or(if url.scheme_str() == Some("https") { 443 } else { 80 });
+        (url.host().unwrap_or("localhost").to_owned(), port)
+    }
+
+    pub(crate) fn smtp_in_containers(&self) -> (String, u16) {
+        self.smtp.clone().unwrap_or_else(|| (self.gateway_in_containers().0, SUBMISSION_PORT))
+    }
+
     pub(crate) fn image(&self, name: &str) -> String {
         let filled = name.replace("{SERVER_VERSION}", &self.server_version);
         self.images.get(name).or(self.images.get(&filled)).cloned().unwrap_or(filled)
@@ -64,6 +83,11 @@ impl Options {
             folder: root.join("mounts"),
             trash: root.join(crate::folders::TRASH),
             relay_to: self.relay_to(),
+            reach: self.outgoing.as_ref().map(AddressRule::ipv4_ranges).map(|(allowed, refused)| Reach {
+                allowed,
+                refused,
+                servers: vec![self.gateway_in_containers(), self.smtp_in_containers()],
+            }),
             capabilities: self.capabilities,
             allowed_images: self.allowed_images.clone(),
             limits: self.limits,

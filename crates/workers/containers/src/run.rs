@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use conclave_auth::Rank;
-use conclave_backends::{Container, State, Stop};
+use conclave_backends::{Container, ContainerSpec, State, Stop};
 use conclave_edge::{ServiceContext, refusal};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::FeatureLevel;
 use uuid::Uuid;
 
+use crate::cleanup::Occasion;
 use crate::engine::Engine;
 use crate::error::{failure, limit_reached, need, of_backend};
-use crate::name::{Name, PROJECT, ROOM, RUN, has_exited, label, to_message};
+use crate::name::{Name, PROJECT, ROOM, RUN, SERVICE, has_exited, label, to_message};
 use crate::spec::{self, Start};
 use crate::{Result, cleanup, folders, lease};
 
@@ -64,7 +65,7 @@ pub async fn active_run(engine: &Engine, project: &str, room: &str) -> Result<Op
 }
 
 async fn adopt_or_create(start: Start<'_>) -> Result<Container> {
-    let Start { engine, name, run, .. } = start;
+    let Start { engine, name, run, request, .. } = start;
     let key = name.key();
     // In this order, a container that starts meanwhile is in at least one of the lists.
     let starting = lease::older_than(engine, name).await?;
@@ -74,11 +75,24 @@ async fn adopt_or_create(start: Start<'_>) -> Result<Container> {
         if existing.state != State::Created && label(&existing, RUN) == run.id {
             return Ok(existing);
         }
-        cleanup::remove(engine, &existing, Stop::Now).await?;
+        cleanup::remove(engine, &existing, Stop::Now, Occasion::Request).await?;
     }
     check_limits(engine, name, &others, &starting).await?;
     cleanup::schedule_check(engine, name, &run.id).await?;
-    let started = async { engine.backend.run(Box::pin(start.prepare()).await?).await.map_err(of_backend) }.await;
+    if request.service.is_empty() || request.on_demand {
+        let until_ms = engine.edge.now_ms() + engine.options.keep_awake.as_millis() as u64;
+        name.in_run(&engine.edge, &run.id).keep_awake(Some(until_ms)).await?;
+    }
+    // Deferring a name has a cost, and only another container of the room can look it up.
+    let is_neighbour = |other: &Container| {
+        label(other, ROOM) == name.room && label(other, SERVICE) != request.service && !has_exited(other)
+    };
+    let defers_host_name = request.defer_host_name && others.iter().any(is_neighbour);
+    let started = async {
+        let spec = ContainerSpec { defers_host_name, ..Box::pin(start.prepare()).await? };
+        engine.backend.run(spec).await.map_err(of_backend)
+    }
+    .await;
     if started.as_ref().is_err_and(|error| error.reason != Some(ErrorReason::EngineUnavailable)) {
         folders::remove(engine, &key).await?;
     }

@@ -12,6 +12,7 @@ use conclave_types::limits::MAX_PAGE_SIZE;
 
 use futures::future::BoxFuture;
 
+use crate::cleanup::Occasion;
 use crate::engine::Engine;
 use crate::error::{at_most, of_backend};
 use crate::name::{Name, PROJECT, ROOM, has_exited, room_of, to_message};
@@ -115,9 +116,15 @@ async fn read_log(
     ctx: ServiceContext,
     request: v1::ReadContainerLogRequest,
 ) -> Result<v1::ReadContainerLogResponse> {
-    let key = Name::parse(ctx.project(), &request.name)?.key();
+    let name = Name::parse(ctx.project(), &request.name)?;
     let lines = if request.tail == 0 { DEFAULT_LOG_LINES } else { request.tail };
-    Ok(v1::ReadContainerLogResponse { log: logs::read_end(&engine, &key, lines, MAX_LOG_BYTES).await? })
+    match logs::read_end(&engine, &name.key(), lines, MAX_LOG_BYTES).await {
+        Ok(log) => Ok(v1::ReadContainerLogResponse { log, removed: None }),
+        Err(error) => {
+            let kept = Box::pin(logs::kept_instead(&engine, &name, Some(lines), error)).await?;
+            Ok(v1::ReadContainerLogResponse { log: kept.log, removed: kept.container })
+        }
+    }
 }
 
 async fn stop(
@@ -142,6 +149,6 @@ async fn delete(
 ) -> Result<v1::DeleteContainerResponse> {
     let name = Name::parse(ctx.project(), &request.name)?;
     let stop = if request.force { Stop::Now } else { Stop::Gracefully };
-    let removal = async { cleanup::remove(&engine, &engine.get(&name).await?, stop).await };
+    let removal = async { cleanup::remove(&engine, &engine.get(&name).await?, stop, Occasion::Request).await };
     lease::hold(&engine, &name, Box::pin(removal)).await.map(|()| v1::DeleteContainerResponse {})
 }

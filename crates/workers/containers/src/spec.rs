@@ -26,7 +26,6 @@ const MAX_STOP_SECONDS: usize = 300;
 const MIN_LIMIT: u32 = 10;
 pub const MAX_LABEL_BYTES: usize = 256;
 const CA_PATH: &str = Source::GATEWAY_CA;
-const SUBMISSION_PORT: u16 = 587;
 
 /// A request to run a container, with its context.
 #[derive(Clone, Copy)]
@@ -144,6 +143,7 @@ impl Start<'_> {
             (name::IMAGE, &request.image),
             (name::PRIVATE, &request.private.to_string()),
             (name::SEALED, &request.sealed.to_string()),
+            (name::ON_DEMAND, if request.on_demand { "true" } else { "" }),
             (name::ROOM_UID, &run.room_uid),
             (
                 name::PORTS,
@@ -177,8 +177,7 @@ impl Start<'_> {
     /// Every address is set, because MeshAgent's programs would otherwise send their token to the vendor.
     fn meshagent_variables(self, room: &str) -> BTreeMap<String, String> {
         let api = format!("{}/meshagent", self.engine.options.url_in_containers());
-        let host = api.parse::<http::Uri>().unwrap_or_default().host().unwrap_or("localhost").to_owned();
-        let (smtp_host, smtp_port) = self.engine.options.smtp.clone().unwrap_or((host, SUBMISSION_PORT));
+        let (smtp_host, smtp_port) = self.engine.options.smtp_in_containers();
         texts(&[
             ("MESHAGENT_API_URL", &api),
             ("MESHAGENT_ROOM_URL", &api.replacen("http", "ws", 1)),

@@ -10,6 +10,7 @@ mod plan;
 mod service;
 
 mod activity;
+pub mod containers;
 mod history;
 mod quiet;
 pub mod services;

@@ -94,6 +94,7 @@ impl Plan {
         // Not `end_ms`: a participant may have joined just before the end, and must start the next run.
         self.latest.closed_ms = self.latest.activity_ms;
         self.latest.events = 0;
+        self.latest.containers.clear();
     }
 
     /// Lets the quiet time begin no earlier than `time_ms`.

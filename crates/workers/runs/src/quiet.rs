@@ -11,6 +11,7 @@ use conclave_proto::v1::{ErrorReason, ListParticipantsRequest};
 use conclave_worker::{Attempt, Job, JobKind, Next};
 use serde::{Deserialize, Serialize};
 
+use crate::containers;
 use crate::plan::{self, Plan};
 use crate::records::{Latest, RUNS, Run, latest_key};
 use crate::services::Work;
@@ -56,7 +57,7 @@ pub async fn check(Attempt { edge, job, .. }: Attempt, quiet_ms: u64) -> Result<
     if now < latest.activity_ms + quiet_ms {
         return Ok(again(latest.activity_ms + quiet_ms, false));
     }
-    if is_occupied(&room, &latest).await? {
+    if is_occupied(&room, &latest).await? || Box::pin(containers::work(&room, &latest, now, quiet_ms)).await {
         return Ok(again(now + quiet_ms, false));
     }
     if !was_empty {

@@ -48,6 +48,9 @@ pub struct Latest {
     pub passive_identities: Vec<String>,
     /// Token names of the room's services, which are passive too.
     pub service_identities: BTreeSet<String>,
+    /// The containers that users have started in the active run, each with the time until which it keeps the run active.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub containers: BTreeMap<String, u64>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -44,6 +44,7 @@ pub async fn prepare(room: &RoomServices, service: &Service, spec: &Spec) -> Res
         parent: room.path(),
         service: id.into(),
         host_name,
+        on_demand: spec.is_on_demand(),
         environment,
         logins,
         token,

@@ -136,6 +136,7 @@ async fn start(
     let container_id = instance.status.container_id.clone();
     if let Some(mut request) = Box::pin(launch::prepare(room, &goal.service, &goal.spec)).await? {
         request.id.clone_from(&container_id);
+        request.defer_host_name = !instance.status.previous_container_id.is_empty() && !goal.spec.ports().is_empty();
         let started = Box::pin(room.actor.client()?.call(request)).await;
         // A quota that has no space for both versions must not hold the update up for good.
         if started.as_ref().is_err_and(|error| error.reason == Some(ErrorReason::QuotaExceeded))
@@ -156,6 +157,10 @@ async fn start(
             }
             return end;
         }
+    }
+    if !container_id.is_empty() {
+        Box::pin(containers.announce(&room.actor.project, &format!("{}/containers/{container_id}", room.path())))
+            .await?;
     }
     // An external service stays in the room when a run ends.
     let may_be_present = container_id.is_empty() && !instance.is_replacement;

@@ -312,6 +312,7 @@ pub const EDGES: [(&str, &[&str]); 56] = [
             "conclave-edge",
             "conclave-proto",
             "conclave-records",
+            "conclave-runs",
             "conclave-types",
             "conclave-usage",
             "conclave-worker",

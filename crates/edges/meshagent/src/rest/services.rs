@@ -37,7 +37,7 @@ struct Template {
 
 async fn create(request: &Request) -> Result<Value> {
     let parent = parent(request).await?;
-    let source = Some(source(request)?);
+    let source = Some(Box::pin(runnable_source(request)).await?);
     let create = v1::CreateServiceRequest { parent, source, gateway_url: gateway_url(request), ..Default::default() };
     Ok(describe(request, &request.actor().call(create).await?.service.unwrap_or_default()))
 }
@@ -61,7 +61,7 @@ async fn find(request: &Request) -> Result<Value> {
 
 async fn update(request: &Request) -> Result<Value> {
     let name = name(request).await?;
-    let source = Some(source(request)?);
+    let source = Some(Box::pin(runnable_source(request)).await?);
     let update = v1::UpdateServiceRequest {
         name,
         source,
@@ -90,6 +90,17 @@ fn describe(request: &Request, service: &v1::Service) -> Value {
         spec["enabled"] = false.into();
     }
     spec
+}
+
+/// Refuses a container that could never start, because the command line shows no errors of a service.
+async fn runnable_source(request: &Request) -> Result<ServiceSource> {
+    if let Err(unsupported) = request.shared.containers.require_backend()
+        && render(request).await.is_ok_and(|spec| spec["container"].is_object())
+        && request.json::<Value>()?["enabled"] != false
+    {
+        return Err(unsupported.into());
+    }
+    source(request)
 }
 
 fn source(request: &Request) -> Result<ServiceSource> {

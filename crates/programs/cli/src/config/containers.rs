@@ -1,9 +1,11 @@
 //! Configuration of the container back end, which gateways and workers share.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use conclave_containers::{BackendOptions, Capabilities, Limits, Options};
+use conclave_edge::outgoing::AddressRule;
 use serde_json::{Map, Value};
 
 use super::parse::{self, Rule};
@@ -11,8 +13,9 @@ use super::{ConfigError, Layers, options};
 use crate::flags::DevFlags;
 
 const DOCKER_SOCKET: &str = "/var/run/docker.sock";
+const KEEP_AWAKE_RANGE_MS: RangeInclusive<u64> = 1_000..=720 * 3_600_000;
 
-pub(super) fn from_layers(layers: &Layers) -> Result<Option<Box<Options>>, ConfigError> {
+pub(super) fn from_layers(layers: &Layers, outgoing: &AddressRule) -> Result<Option<Box<Options>>, ConfigError> {
     let backend = match layers.optional(&options::CONTAINERS_BACKEND, backend)? {
         None => return Ok(None),
         Some("docker") => BackendOptions::Docker {
@@ -43,6 +46,9 @@ pub(super) fn from_layers(layers: &Layers) -> Result<Option<Box<Options>>, Confi
         server_version: layers.required(&options::CONTAINERS_SERVER_VERSION, word)?,
         allowed_images: layers.optional(&options::CONTAINERS_ALLOWED_IMAGES, str::parse)?.unwrap_or_default(),
         capabilities: layers.required(&options::CONTAINERS_CAPABILITIES, capabilities)?,
+        outgoing: layers.required(&options::CONTAINERS_PACKET_FILTER, parse::boolean)?.then(|| outgoing.clone()),
+        keep_awake: layers
+            .required(&options::CONTAINERS_KEEP_AWAKE, |text| parse::duration(text, KEEP_AWAKE_RANGE_MS))?,
         limits: Limits { memory_bytes: u64::from(memory_mib) << 20, cpu_millis, processes },
         max_limits: Limits {
             memory_bytes: u64::from(most(&options::CONTAINERS_MAX_MEMORY_MIB, memory_mib)?) << 20,
@@ -53,11 +59,11 @@ pub(super) fn from_layers(layers: &Layers) -> Result<Option<Box<Options>>, Confi
 }
 
 /// Leaves the gateway's URL and the folder empty unless a flag sets them, because only the running role knows them.
-pub(super) fn for_dev(flags: &DevFlags) -> Result<Option<Box<Options>>, ConfigError> {
+pub(super) fn for_dev(flags: &DevFlags, outgoing: &AddressRule) -> Result<Option<Box<Options>>, ConfigError> {
     let given = &flags.containers;
     let valid =
         vec![(&options::CONTAINERS_GATEWAY_URL, "http://dev".into()), (&options::CONTAINERS_FOLDER, "/".into())];
-    let Some(mut loaded) = from_layers(&Layers::gather(None, &[], [valid, given.given()].concat())?)? else {
+    let Some(mut loaded) = from_layers(&Layers::gather(None, &[], [valid, given.given()].concat())?, outgoing)? else {
         return Ok(None);
     };
     if flags.tls {

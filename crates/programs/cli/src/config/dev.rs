@@ -65,6 +65,7 @@ pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
     let models = ModelsConfig::for_dev(&flags.models, super::process_environment())?;
     let mail = MailConfig::for_dev(&flags.mail, super::process_environment())?;
     let route_domains = value("route-domains", &flags.route_domains, str::parse)?;
+    let outgoing = value("outgoing-allow", &flags.outgoing_allow, super::edges::address_rule)?;
     Ok(DevConfig {
         hosts: value("hosts", &flags.hosts, hosts)?,
         shards: value("shards", &flags.shards, parse::shards)?,
@@ -75,8 +76,8 @@ pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
         tables: super::table_server::from_layers(&jobs)?,
         object_store: jobs.optional(&options::CLUSTER_OBJECT_STORE, str::parse)?,
         edges: EdgesConfig {
-            containers: super::containers::for_dev(flags)?,
-            ..EdgesConfig::for_dev(project.clone(), mesh_claim_ttl, models, mail, route_domains)
+            containers: super::containers::for_dev(flags, &outgoing)?,
+            ..EdgesConfig::for_dev(project.clone(), mesh_claim_ttl, models, mail, route_domains, outgoing)
         },
         project,
         log: value("log", &flags.log, parse::log_filter)?,

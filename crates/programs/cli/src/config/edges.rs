@@ -44,15 +44,16 @@ impl EdgesConfig {
         let mirror_mib = layers.required(&options::GATEWAY_MIRROR_MIB, |text| up_to(MAX_MIRROR_MIB, text))?;
         let rooms_per_minute = |text: &str| up_to(MAX_ROOMS_PER_MINUTE, text);
         let tool_timeout = |text: &str| parse::duration(text, TOOL_TIMEOUT_RANGE_MS);
+        let outgoing = layers.optional(&options::GATEWAY_OUTGOING_ALLOW, address_rule)?.unwrap_or_default();
         Ok(EdgesConfig {
-            outgoing: layers.optional(&options::GATEWAY_OUTGOING_ALLOW, address_rule)?.unwrap_or_default(),
+            outgoing: outgoing.clone(),
             mirror_bytes: (mirror_mib as usize).saturating_mul(1 << 20),
             backup_repository: layers.optional(&options::GATEWAY_BACKUP_REPOSITORY, repository)?,
             backup_key_file: layers.optional(&options::GATEWAY_BACKUP_KEY_FILE, |text| Ok(text.into()))?,
             mesh_claim_ttl: layers.required(&options::GATEWAY_MESH_CLAIM_TTL, parse::mesh_claim_ttl)?,
             meshagent_tool_timeout: layers.required(&options::GATEWAY_MESHAGENT_TOOL_TIMEOUT, tool_timeout)?,
             mail: Box::new(MailConfig::from_layers(layers)?),
-            containers: super::containers::from_layers(layers)?,
+            containers: super::containers::from_layers(layers, &outgoing)?,
             route_domains: layers.optional(&options::GATEWAY_ROUTE_DOMAINS, str::parse)?.unwrap_or_default(),
             route_login_url: layers.optional(&options::GATEWAY_ROUTE_LOGIN_URL, super::containers::url)?,
             models: Box::new(ModelsConfig::from_layers(layers)?),
@@ -70,9 +71,10 @@ impl EdgesConfig {
         models: ModelsConfig,
         mail: MailConfig,
         route_domains: conclave_routes::Domains,
+        outgoing: AddressRule,
     ) -> EdgesConfig {
         EdgesConfig {
-            outgoing: address_rule("loopback").expect("a valid range"),
+            outgoing,
             mirror_bytes: Limits::default().mirror_bytes,
             backup_repository: None,
             backup_key_file: None,
@@ -100,7 +102,7 @@ fn up_to(most: u32, text: &str) -> Result<u32, Rule> {
     text.parse().ok().filter(|number| (1..=most).contains(number)).ok_or_else(|| format!("a number from 1 to {most}"))
 }
 
-fn address_rule(text: &str) -> Result<AddressRule, Rule> {
+pub(super) fn address_rule(text: &str) -> Result<AddressRule, Rule> {
     let ranges: Vec<&str> = text.split(',').map(str::trim).filter(|range| !range.is_empty()).collect();
     AddressRule::allowing(&ranges).map_err(|error| format!("a list of ranges; {error}"))
 }

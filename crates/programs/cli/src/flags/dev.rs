@@ -36,6 +36,9 @@ pub struct DevFlags {
     /// Host names that routes may have, each as NAME or NAME=PROJECT; `*.` covers one label, and !NAME excludes one
     #[arg(long, value_name = "NAMES", default_value = "*.localhost")]
     pub route_domains: String,
+    /// Private addresses that webhooks and containers may reach: loopback, private, addresses or ranges, with commas
+    #[arg(long, value_name = "RANGES", default_value = "loopback")]
+    pub outgoing_allow: String,
     #[command(flatten)]
     pub models: Box<super::ModelFlags>,
     #[command(flatten)]

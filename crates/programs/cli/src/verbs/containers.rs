@@ -44,9 +44,7 @@ pub async fn run(flags: &ClientFlags, command: ContainerCommand) -> Result<()> {
         ContainerCommand::Stop(end) => {
             client.call(v1::StopContainerRequest { name: name(&end.target), force: end.force }).await?.container
         }
-        ContainerCommand::Get(target) => {
-            client.call(v1::GetContainerRequest { name: name(&target), wait: false }).await?.container
-        }
+        ContainerCommand::Get(target) => get(&client, name(&target), false).await?,
     };
     access_output::one(flags.output, &COLUMNS, record(&container.unwrap_or_default()))
 }
@@ -91,9 +89,19 @@ async fn start(flags: &ClientFlags, client: &Client, arguments: RunContainerArgs
     }
 }
 
+/// Returns the last state of a container that was removed, while its log is kept.
+async fn get(client: &Client, name: String, wait: bool) -> Result<Option<v1::Container>> {
+    match client.call(v1::GetContainerRequest { name: name.clone(), wait }).await {
+        Err(error) if error.reason == Some(v1::ErrorReason::RecordNotFound) => {
+            Ok(Some(client.call(v1::ReadContainerLogRequest { name, tail: 1 }).await?.removed.ok_or(error)?))
+        }
+        found => Ok(found?.container),
+    }
+}
+
 async fn wait(client: &Client, name: String) -> Result<i32> {
     loop {
-        let found = client.call(v1::GetContainerRequest { name: name.clone(), wait: true }).await?.container;
+        let found = get(client, name.clone(), true).await?;
         if let Some(ended) = found.filter(|found| found.state() == container::State::Exited) {
             if !ended.exit_reason.is_empty() {
                 eprintln!("{}", ended.exit_reason.replace(char::is_control, " "));

@@ -116,8 +116,8 @@ pub async fn with_dockerfile(
     .await
 }
 
-/// The files belong to this process's user, whom the container does not know, so every user may read them.
-pub async fn unpack(folder: &Path, archive: Chunks, target: PathBuf) -> Result<(), BackendError> {
+/// The files belong to this process's user, whom the container does not know, so every user gets the rights.
+pub async fn unpack(folder: &Path, archive: Chunks, target: PathBuf, is_writable: bool) -> Result<(), BackendError> {
     let input = spool(folder, archive).await?;
     blocking(move || {
         Archive::new(input).unpack(&target)?;
@@ -125,6 +125,7 @@ pub async fn unpack(folder: &Path, archive: Chunks, target: PathBuf) -> Result<(
         while let Some(path) = paths.pop() {
             let found = fs::symlink_metadata(&path)?;
             let added = if found.is_dir() || found.mode() & 0o100 != 0 { 0o755 } else { 0o644 };
+            let added = if is_writable { added | 0o022 } else { added };
             if !found.is_symlink() {
                 fs::set_permissions(&path, Permissions::from_mode(found.mode() | added))?;
             }

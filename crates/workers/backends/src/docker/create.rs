@@ -11,11 +11,12 @@ use futures::{StreamExt, TryStreamExt};
 use tokio::fs;
 
 use super::engine::failure;
+use super::host_name::DEFERRED_NAME;
 use super::init::FirstProcess;
 use super::{Docker, archive};
 use crate::labels::{self, IDENTITY, Identity};
 use crate::reference::Reference;
-use crate::{BackendError, Capabilities, ContainerSpec, GATEWAY_HOST, Limits, Source, resolver};
+use crate::{BackendError, Capabilities, ContainerSpec, Limits, Source, resolver};
 
 /// The period of CPU quotas.
 pub const CPU_PERIOD_MICROS: i64 = 100_000;
@@ -29,18 +30,23 @@ impl Docker {
     /// Returns the engine's id of the new container.
     pub(super) async fn create(&self, spec: &ContainerSpec, first: FirstProcess) -> Result<String, BackendError> {
         let image = self.resolve(spec, &spec.image).await?;
-        let machine = self.prepare_network(&spec.project).await?;
+        let network = Box::pin(self.prepare_network(&spec.project)).await?;
+        let spec = &mut spec.clone();
+        let home = Box::pin(self.add_home(spec, &image)).await?;
         // Each attempt has its own folder, so that one which loses the id does not touch the winner's files.
         let attempts = self.mounts_folder(&self.name(&spec.id)?);
         let folder = attempts.join(uuid::Uuid::new_v4().to_string());
         let domain = format!("{}.internal", labels::group(&self.options.cluster, spec));
-        let aliases = spec.host_name.as_ref().map(|name| vec![format!("{name}.{domain}")]);
-        let endpoint = (self.project_name(&spec.project), EndpointSettings { aliases, ..Default::default() });
+        let name = spec.host_name.as_ref().map(|name| format!("{name}.{domain}"));
+        let (name, deferred) =
+            if spec.defers_host_name && network.keeps_addresses { (None, name) } else { (name, None) };
+        let aliases = name.map(|name| vec![name]);
+        let endpoint = (network.name.clone(), EndpointSettings { aliases, ..Default::default() });
         let created = Box::pin(async {
             let host = HostConfig {
                 binds: Some(self.prepare_mounts(spec, &folder).await?),
-                network_mode: Some(self.project_name(&spec.project)),
-                extra_hosts: Some(vec![format!("{GATEWAY_HOST}:{machine}")]),
+                network_mode: Some(network.name.clone()),
+                extra_hosts: Some(vec![network.gateway_host()]),
                 readonly_rootfs: Some(!spec.writable_root),
                 tmpfs: (!spec.mounts_tmp()).then(|| [("/tmp".into(), "rw,exec,mode=1777".into())].into()),
                 init: Some(first == FirstProcess::Init),
@@ -54,6 +60,8 @@ impl Docker {
                 entrypoint: (!spec.command.is_empty()).then(|| spec.command.clone()),
                 working_dir: spec.working_dir.clone(),
                 env: Some(spec.environment.iter().map(|(name, value)| format!("{name}={value}")).collect()),
+                labels: Some([(DEFERRED_NAME.into(), deferred.unwrap_or_default())].into()),
+                volumes: home.map(|home| vec![home]),
                 host_config: Some(host),
                 networking_config: Some(NetworkingConfig { endpoints_config: Some([endpoint].into()) }),
                 ..Default::default()
@@ -93,7 +101,9 @@ impl Docker {
         mut body: ContainerCreateBody,
     ) -> Result<String, BackendError> {
         let labels = labels::of(&self.options.cluster, spec);
-        body.labels = Some(labels.into_iter().chain([(IDENTITY.into(), Identity::encode(spec))]).collect());
+        body.labels
+            .get_or_insert_default()
+            .extend(labels.into_iter().chain([(IDENTITY.into(), Identity::encode(spec))]));
         body.image = Some(image);
         // Podman waits this long before a forced removal.
         body.stop_timeout = Some(0);
@@ -117,7 +127,9 @@ impl Docker {
                     fs::write(&path, content).await?;
                     open_to_all(path).await?
                 }
-                Source::Image { image, subpath } => Box::pin(self.copy_image(spec, image, subpath, path)).await?,
+                Source::Image { image, subpath } => {
+                    Box::pin(self.copy_image(spec, image, subpath, path, !mount.read_only)).await?
+                }
                 Source::WorkerFolder(path) => path.clone(),
                 Source::Sidecar { .. } => {
                     let remedy = "mount a folder of the worker";
@@ -131,20 +143,25 @@ impl Docker {
         Ok(binds)
     }
 
-    /// Copies an image's files out of a container that never starts. That container has the spec's id, so that a crash
-    /// leaves only what any interrupted run leaves.
+    /// Creates a container from which an image's files can be read. It has the spec's id, so that a crash leaves only
+    /// what any interrupted run leaves.
+    pub(super) async fn create_unstarted(&self, spec: &ContainerSpec, image: String) -> Result<String, BackendError> {
+        let body = ContainerCreateBody { entrypoint: Some(vec!["/none".into()]), ..Default::default() };
+        self.create_labelled(spec, image, body).await
+    }
+
     async fn copy_image(
         &self,
         spec: &ContainerSpec,
         image: &str,
         subpath: &str,
         root: PathBuf,
+        is_writable: bool,
     ) -> Result<PathBuf, BackendError> {
         let client = self.engine.client().await?;
-        let body = ContainerCreateBody { entrypoint: Some(vec!["/none".into()]), ..Default::default() };
-        let container = self.create_labelled(spec, self.resolve(spec, image).await?, body).await?;
+        let container = self.create_unstarted(spec, self.resolve(spec, image).await?).await?;
         let files = client.export_container(&container).map_err(failure).boxed();
-        let unpacked = archive::unpack(&self.options.folder, files, root.clone()).await;
+        let unpacked = archive::unpack(&self.options.folder, files, root.clone(), is_writable).await;
         self.remove_container(&container).await?;
         unpacked?;
         // The image's links must not lead to the machine's files.
@@ -173,6 +190,8 @@ fn confinement(limits: Limits, capabilities: Capabilities) -> HostConfig {
         sysctls: Some([("net.ipv4.ip_unprivileged_port_start".into(), "0".into())].into()),
         memory: Some(limits.memory_bytes as i64),
         memory_swap: Some(limits.memory_bytes as i64),
+        // Its pages count as the container's memory, so it needs no lower limit.
+        shm_size: Some(limits.memory_bytes as i64),
         cpu_period: Some(CPU_PERIOD_MICROS),
         cpu_quota: Some(cpu_quota_micros(limits)),
         pids_limit: Some(limits.processes.into()),

@@ -49,7 +49,15 @@ impl Engine {
 
     /// Reads plain JSON. The client's types refuse a whole list if one container has a state that only Podman knows.
     pub async fn get(&self, path: &str) -> Result<Value, BackendError> {
-        let path = format!("/v{}{path}", self.client().await?.client_version());
+        self.get_whole_path(format!("/v{}{path}", self.client().await?.client_version())).await
+    }
+
+    /// Reads from Podman's own API.
+    pub async fn get_from_podman(&self, path: &str) -> Result<Value, BackendError> {
+        self.get_whole_path(format!("/v4.0.0/libpod{path}")).await
+    }
+
+    async fn get_whole_path(&self, path: String) -> Result<Value, BackendError> {
         let answer = tokio::time::timeout(CALL_TIMEOUT, Box::pin(self.exchange(path))).await;
         match answer.unwrap_or_else(|late| Err(late.into())).map_err(|error| BackendError::unavailable(&*error))? {
             (200, value) => Ok(value),

@@ -9,23 +9,20 @@ use bollard::query_parameters::{AttachContainerOptions, CreateContainerOptions, 
 use futures::{StreamExt, TryStreamExt};
 
 use super::engine::{patient, verbatim};
+use super::network::Network;
 use super::{Docker, lock};
-use crate::{BackendError, GATEWAY_HOST, Tool, toolbox};
+use crate::{BackendError, Tool, toolbox};
 
 const EMPTY_IMAGE: &str = "conclave.invalid/empty:1";
 const MAX_OUTPUT_BYTES: usize = 4 << 10;
 
 impl Docker {
-    pub(super) async fn tool_output(&self, tool: Tool<'_>) -> Result<String, BackendError> {
+    pub(super) async fn tool_output(&self, tool: Tool<'_>, network: Option<&Network>) -> Result<String, BackendError> {
         let preparing = lock(&self.locks(), "toolbox").await?;
         let parent = std::path::absolute(self.options.folder.join("toolbox"))?;
         let installed = tokio::task::spawn_blocking(move || install(&parent)).await.map_err(io::Error::from)??;
         Box::pin(self.import_empty_image()).await?;
-        let _network = match tool {
-            Tool::Reach { project, .. } => Some(self.use_network(project).await?),
-            Tool::Files { .. } => None,
-        };
-        let body = Box::pin(self.describe_tool(tool, &installed)).await?;
+        let body = describe(tool, network, &installed);
         let client = patient(self.engine.client().await?);
         let name = format!("conclave-tool-{}", uuid::Uuid::new_v4().simple());
         let options = CreateContainerOptions { name: Some(name.clone()), ..Default::default() };
@@ -42,33 +39,6 @@ impl Docker {
         Ok(String::from_utf8_lossy(&text).trim().to_owned())
     }
 
-    async fn describe_tool(&self, tool: Tool<'_>, installed: &Path) -> Result<ContainerCreateBody, BackendError> {
-        let mut host = HostConfig {
-            auto_remove: Some(true),
-            binds: Some(vec![format!("{}:{}:ro", installed.display(), toolbox::FOLDER)]),
-            cap_drop: Some(vec!["ALL".into()]),
-            readonly_rootfs: Some(true),
-            security_opt: Some(vec!["no-new-privileges".into(), "label=disable".into()]),
-            ..Default::default()
-        };
-        let command = match tool {
-            Tool::Files { folder, sockets } => {
-                host.binds.get_or_insert_default().push(format!("{0}:{0}", folder.display()));
-                host.cap_add = Some(vec!["DAC_OVERRIDE".into(), "FOWNER".into(), "LEASE".into()]);
-                host.network_mode = Some("none".into());
-                host.userns_mode = Some("host".into());
-                toolbox::command(&["files", &sockets.to_string_lossy()])
-            }
-            Tool::Reach { project, address } => {
-                host.extra_hosts = Some(vec![format!("{GATEWAY_HOST}:{}", self.prepare_network(project).await?)]);
-                host.network_mode = Some(self.project_name(project));
-                toolbox::command(&["reach", address])
-            }
-        };
-        let image = Some(EMPTY_IMAGE.into());
-        Ok(ContainerCreateBody { image, entrypoint: Some(command), host_config: Some(host), ..Default::default() })
-    }
-
     async fn import_empty_image(&self) -> Result<(), BackendError> {
         if self.engine.get(&format!("/images/{EMPTY_IMAGE}/json")).await.is_ok() {
             return Ok(());
@@ -79,6 +49,36 @@ impl Docker {
         let steps = self.engine.client().await?.create_image(Some(options), Some(archive), None);
         steps.try_collect::<Vec<_>>().await.map(drop).map_err(verbatim)
     }
+}
+
+fn describe(tool: Tool<'_>, network: Option<&Network>, installed: &Path) -> ContainerCreateBody {
+    let mut host = HostConfig {
+        auto_remove: Some(true),
+        binds: Some(vec![format!("{}:{}:ro", installed.display(), toolbox::FOLDER)]),
+        cap_drop: Some(vec!["ALL".into()]),
+        extra_hosts: network.map(|network| vec![network.gateway_host()]),
+        network_mode: Some(network.map_or("none", |network| &network.name).into()),
+        readonly_rootfs: Some(true),
+        security_opt: Some(vec!["no-new-privileges".into(), "label=disable".into()]),
+        ..Default::default()
+    };
+    let command = match tool {
+        Tool::Files { folder, sockets } => {
+            host.binds.get_or_insert_default().push(format!("{0}:{0}", folder.display()));
+            host.cap_add = Some(vec!["DAC_OVERRIDE".into(), "FOWNER".into(), "LEASE".into()]);
+            host.userns_mode = Some("host".into());
+            toolbox::command(&["files", &sockets.to_string_lossy()])
+        }
+        Tool::Reach { address, .. } => toolbox::command(&["reach", address]),
+        Tool::Filter { rules } => {
+            host.cap_add = Some(vec!["NET_ADMIN".into()]);
+            host.network_mode = Some("host".into());
+            host.userns_mode = Some("host".into());
+            toolbox::command(&["filter", rules])
+        }
+    };
+    let image = Some(EMPTY_IMAGE.into());
+    ContainerCreateBody { image, entrypoint: Some(command), host_config: Some(host), ..Default::default() }
 }
 
 /// Returns the toolbox of this build. It replaces those of other builds, whose running tools keep their files open.

@@ -12,6 +12,7 @@ use super::pod::Pod;
 use super::pull_secrets::{LOGINS_KEY, PullSecrets};
 use crate::labels::{self, IDENTITY, Identity};
 use crate::reference::Reference;
+use crate::validation::is_mount_path;
 use crate::{BackendError, ContainerSpec, KubernetesOptions, Limits, Mount, Source, Stop, resolver, toolbox};
 
 /// The name of the tenant's container in its pod.
@@ -22,6 +23,8 @@ const USER: u32 = 65532;
 const SIDECAR_GROUP: u32 = 65531;
 /// Returns once the sidecar has run a pass.
 pub const CATCH_UP: [&str; 3] = ["conclave", "container-tool", "catch-up"];
+/// The condition for which a pod with a deferred host name waits. DNS names only the pods that are ready.
+pub const ANNOUNCED: &str = "conclave/announced";
 /// The place to which the files of a mounted image are copied.
 const IMAGE_COPY: &str = "/.conclave-copy";
 /// The disk space of a container, beyond which the kubelet evicts its pod.
@@ -57,6 +60,7 @@ pub fn of(options: &KubernetesOptions, spec: &ContainerSpec, lent: PullSecrets) 
         "imagePullSecrets": pull_secrets,
         "hostname": spec.host_name,
         "subdomain": spec.host_name.as_ref().map(|_| &group),
+        "readinessGates": spec.defers_host_name.then(|| json!([{ "conditionType": ANNOUNCED }])),
         "dnsConfig": services.map(|services| json!({ "searches": [format!("{group}.{}.{services}", options.namespace)] })),
         "securityContext": {
             "runAsNonRoot": true,
@@ -114,13 +118,22 @@ impl Parts<'_> {
         if !spec.mounts_tmp() {
             mounts.insert(0, json!({ "name": self.empty_volume(), "mountPath": "/tmp" }));
         }
+        // The pod's user has no home in the image, so only a spec can name one. The default is `/tmp`.
+        if let Some(home) = spec.environment.get("HOME").filter(|home| is_mount_path(home) && !spec.has_mount_at(home))
+        {
+            let volume = self.image_volume(&spec.image, home, &["--or-empty"])?;
+            mounts.insert(0, json!({ "name": volume, "mountPath": home, "subPath": "copy" }));
+        }
+        let limits = spec.limits.unwrap_or(self.options.limits);
+        let memory = json!({ "medium": "Memory", "sizeLimit": limits.memory_bytes.to_string() });
+        mounts.push(json!({ "name": self.volume("emptyDir", memory), "mountPath": "/dev/shm" }));
         let is_shared = |mount: &&Value| mount["mountPath"] == Source::GATEWAY_CA && mount["subPath"].is_string();
         for own in self.sidecars.iter_mut().filter_map(|sidecar| sidecar["volumeMounts"].as_array_mut()) {
             own.extend(mounts.iter().filter(is_shared).cloned());
         }
         let mut main = self.tenant_container(&spec.image, &spec.environment, mounts)?;
         main["name"] = MAIN.into();
-        main["resources"] = resources(spec.limits.unwrap_or(self.options.limits));
+        main["resources"] = resources(limits);
         main["command"] = literal(&spec.command);
         main["workingDir"] = json!(spec.working_dir);
         main["securityContext"]["readOnlyRootFilesystem"] = (!spec.writable_root).into();
@@ -190,7 +203,7 @@ impl Parts<'_> {
                 (self.volume("secret", json!({ "secretName": self.secret, "items": items })), Some("file"))
             }
             Source::Sidecar { arguments, environment } => (self.synced_volume(arguments, environment), None),
-            Source::Image { image, subpath } => (self.image_volume(image, subpath)?, Some("copy")),
+            Source::Image { image, subpath } => (self.image_volume(image, subpath, &[])?, Some("copy")),
             Source::WorkerFolder(_) => return Err(unsupported("mount a folder of the worker", "use a sidecar")),
         };
         Ok(json!({ "name": volume, "mountPath": mount.path, "readOnly": mount.read_only, "subPath": subpath }))
@@ -220,12 +233,13 @@ impl Parts<'_> {
     }
 
     /// Volumes of images need a recent runtime, and an image may have no programs. So the toolbox copies its files.
-    fn image_volume(&mut self, image: &str, subpath: &str) -> Result<String, BackendError> {
+    fn image_volume(&mut self, image: &str, subpath: &str, flags: &[&str]) -> Result<String, BackendError> {
         let volume = self.empty_volume();
         let mounts = vec![self.toolbox(), json!({ "name": volume, "mountPath": IMAGE_COPY })];
         let mut copier = self.tenant_container(image, &BTreeMap::new(), mounts)?;
         let source = format!("/{}", subpath.trim_start_matches('/'));
-        copier["command"] = literal(&toolbox::command(&["copy", &source, &format!("{IMAGE_COPY}/copy")]));
+        copier["command"] =
+            literal(&toolbox::command(&[&["copy", &source, &format!("{IMAGE_COPY}/copy")], flags].concat()));
         self.add_sidecar(format!("copy-{volume}"), copier);
         Ok(volume)
     }
@@ -316,5 +330,52 @@ mod tests {
             assert_eq!(container["securityContext"]["capabilities"]["drop"][0], "ALL");
             assert_eq!(container["resources"]["limits"]["memory"], "1073741824");
         }
+    }
+
+    fn pod_of(spec: ContainerSpec) -> Value {
+        let spec = ContainerSpec { id: "a".into(), image: "app".into(), ..spec };
+        of(&KubernetesOptions::default(), &spec, PullSecrets::default()).unwrap().0.spec
+    }
+
+    /// Returns the volume that the program has at this path.
+    fn volume_at<'a>(pod: &'a Value, path: &str) -> Option<&'a Value> {
+        let mount = pod["containers"][0]["volumeMounts"].as_array()?.iter().find(|mount| mount["mountPath"] == path)?;
+        pod["volumes"].as_array()?.iter().find(|volume| volume["name"] == mount["name"] && mount["readOnly"] != true)
+    }
+
+    #[test]
+    fn home_is_writable_and_starts_with_the_files_of_the_image() {
+        let usual = pod_of(ContainerSpec::default());
+        assert_eq!(usual["containers"][0]["env"][0], json!({ "name": "HOME", "value": "/tmp" }));
+        assert_eq!(usual["initContainers"], json!([]));
+
+        let environment = BTreeMap::from([("HOME".to_owned(), "/home/agent".to_owned())]);
+        let named = pod_of(ContainerSpec { environment: environment.clone(), ..Default::default() });
+        let copier = &named["initContainers"][1];
+        assert_eq!(copier["volumeMounts"][1]["name"], volume_at(&named, "/home/agent").unwrap()["name"]);
+        assert!(copier["command"].to_string().ends_with(r#""/home/agent","/.conclave-copy/copy","--or-empty"]"#));
+
+        let mounts = vec![Mount { path: "/home".into(), read_only: false, source: Source::Empty }];
+        assert_eq!(
+            volume_at(&pod_of(ContainerSpec { environment, mounts, ..Default::default() }), "/home/agent"),
+            None
+        );
+    }
+
+    #[test]
+    fn shared_memory_is_as_large_as_the_memory() {
+        let pod = pod_of(ContainerSpec::default());
+        assert_eq!(
+            volume_at(&pod, "/dev/shm").unwrap()["emptyDir"],
+            json!({ "medium": "Memory", "sizeLimit": "1073741824" })
+        );
+    }
+
+    #[test]
+    fn only_a_deferred_host_name_keeps_the_pod_from_being_ready() {
+        let gates = |defers_host_name| {
+            pod_of(ContainerSpec { defers_host_name, ..Default::default() })["readinessGates"].take()
+        };
+        assert_eq!([false, true].map(gates), [Value::Null, json!([{ "conditionType": ANNOUNCED }])]);
     }
 }

@@ -23,15 +23,15 @@ impl Spec {
         self.ports().iter().any(|(_, port)| port.published == Some(true))
     }
 
-    /// True if the new container starts before the old one stops. A program that serves no route gains little by
-    /// that, and would miss the files that the old one saves at its end.
+    /// True if the new container starts before the old one stops. Two programs that write the same files would
+    /// each miss the other's changes.
     pub fn overlaps(&self) -> bool {
         let Some(container) = &self.container else { return false };
         let writes_files = container.storage.iter().any(|storage| {
             storage.room.iter().flatten().any(|mount| mount.read_only != Some(true))
                 || storage.project.iter().flatten().any(|mount| mount.read_only == Some(false))
         });
-        self.setting(UPDATE).map_or(self.is_published() || !writes_files, |way| way == "overlap")
+        self.setting(UPDATE).map_or(!writes_files, |way| way == "overlap")
     }
 
     /// Returns each event that an agent wants, with its queue.

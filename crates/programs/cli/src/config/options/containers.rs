@@ -229,3 +229,27 @@ pub static CONTAINERS_POD_SPEC: Spec = Spec {
     example: "{}",
     since: "0.4.0",
 };
+
+pub static CONTAINERS_KEEP_AWAKE: Spec = Spec {
+    section: Section::Containers,
+    name: "keep_awake",
+    flag: "container-keep-awake",
+    value_name: "DURATION",
+    kind: Kind::Text,
+    meaning: "Longest time for which a container that a user starts keeps its room's run active: 1s to 720h.",
+    default: Some("24h"),
+    example: "24h",
+    since: "0.5.0",
+};
+
+pub static CONTAINERS_PACKET_FILTER: Spec = Spec {
+    section: Section::Containers,
+    name: "packet_filter",
+    flag: "container-packet-filter",
+    value_name: "BOOL",
+    kind: Kind::Boolean,
+    meaning: "With docker, keep containers from private addresses that gateway.outgoing_allow does not list.",
+    default: Some("true"),
+    example: "true",
+    since: "0.5.0",
+};
