@@ -79,7 +79,8 @@ pub async fn run(mut call: Call) {
 
 /// Refuses a tool of MeshAgent that Conclave does not have.
 pub fn unsupported(call: &mut Call) -> BoxFuture<'_, Result<Content>> {
-    let text = format!("this server does not support the tool {} of {}", quoted(&call.tool), call.toolkit);
+    let way = crate::unserved::other_way([call.tool.as_str()].into_iter());
+    let text = format!("this server does not support the tool {} of {}: {way}", quoted(&call.tool), call.toolkit);
     std::future::ready(Err(Error::new(Code::DependencyMissing, text))).boxed()
 }
 

@@ -47,6 +47,7 @@ mod sqlite;
 mod storage;
 mod sync;
 mod toolkits;
+mod unserved;
 mod version;
 mod wire;
 mod workloads;
@@ -58,7 +59,6 @@ use axum::Router;
 use axum::routing::any;
 use conclave_edge::containers::ContainerStreams;
 use conclave_edge::{Edge, HttpService, web};
-use http::StatusCode;
 
 pub use livekit::LiveKit;
 pub use mail::admit_sender;
@@ -111,13 +111,12 @@ pub fn service(
         rooms: Default::default(),
         sync: Default::default(),
     });
-    let not_found = (StatusCode::NOT_FOUND, "not found: Conclave does not serve this part of MeshAgent's API");
     let router = Router::new()
         .route("/meshagent/rooms/{*room}", any(models::answer_in_room))
         .route("/meshagent/openai/{*path}", any(models::answer))
         .route("/meshagent/anthropic/{*path}", any(models::answer))
         .route("/meshagent/files/{*path}", any(storage::api::answer))
         .route("/meshagent/tunnel/{*path}", any(containers::tunnel::answer))
-        .fallback(not_found);
-    web::service(router.merge(rest::routes()).with_state(shared))
+        .fallback(unserved::unknown_path);
+    web::service(router.merge(rest::routes()).method_not_allowed_fallback(unserved::unknown_method).with_state(shared))
 }
