@@ -27,6 +27,7 @@ async fn no_message_is_lost_however_a_wait_call_ends() -> Result<()> {
             lost_answers_neither_reorder_nor_hold_back_messages,
             wait_tool_does_not_mark_undelivered_messages_as_confirmed,
             event_stream_resumes_after_a_revision_and_then_delivers_new_events,
+            recent_events_begin_after_a_jump_of_the_revisions,
         ]
     )
 }
@@ -146,6 +147,22 @@ async fn event_stream_resumes_after_a_revision_and_then_delivers_new_events(fixt
     send(&alice, "bob", "sent live").await?;
     seen += &read_events_until_text_appears(&mut events, "sent live").await?;
     ensure!(!seen.contains("already seen"), "{seen}");
+    Ok(())
+}
+
+async fn recent_events_begin_after_a_jump_of_the_revisions(fixture: &Fixture) -> Result<()> {
+    let [alice, _] = fixture.team("reborn", ["alice", "bob"]).await?;
+    send(&alice, "bob", "of the first team").await?;
+    fixture.owner.delete("/meshworks/reborn").await?.expect_status(200)?;
+    fixture.team("reborn", ["alice", "bob"]).await?;
+    for number in 0..5 {
+        send(&alice, "bob", &format!("number {number}")).await?;
+    }
+    let response =
+        fixture.owner.open(Method::GET, "/mesh/v1/meshworks/reborn/events?recent=5000", String::new()).await?;
+    ensure!(response.status() == 200, "{response:?}");
+    let seen = read_events_until_text_appears(&mut Events::new(response), "number 4").await?;
+    ensure!(seen.contains("number 0") && !seen.contains("of the first team"), "{seen}");
     Ok(())
 }
 

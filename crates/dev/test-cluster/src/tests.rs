@@ -18,6 +18,7 @@ mod runs;
 mod schedules;
 mod signal_links;
 mod streams;
+mod teams;
 mod tethers;
 mod trash;
 mod usage;

@@ -3,12 +3,14 @@
 mod agents;
 mod body;
 pub(crate) mod events;
+mod hold;
 mod inbox;
 pub(crate) mod invites;
 pub(crate) mod join_page;
 pub(crate) mod members;
 mod meshworks;
 mod people;
+mod restore;
 mod spectators;
 mod summaries;
 mod tool_routes;
@@ -117,6 +119,10 @@ fn route<'a>(
         ("DELETE", ["meshworks", name]) => {
             ("api.delete_meshwork", Box::pin(async move { meshworks::delete(&*caller.await?, name).await.map(ok) }))
         }
+        ("POST", ["meshworks", name, "restore"]) => (
+            "api.restore_meshwork",
+            Box::pin(async move { restore::restore(&*caller.await?, name, body::parse(body)?).await.map(ok) }),
+        ),
         ("GET", ["meshworks", name, "messages"]) => {
             ("api.read_all", Box::pin(async move { agents::read(caller.await?, name, None, uri).await.map(ok) }))
         }
@@ -127,6 +133,16 @@ fn route<'a>(
             "api.mark_read",
             Box::pin(async move { inbox::mark_read(caller.await?, name, body::parse(body)?).await.map(ok) }),
         ),
+        ("GET", ["meshworks", name, "hold"]) => {
+            ("api.get_hold", Box::pin(async move { hold::show(&*caller.await?, name).await.map(ok) }))
+        }
+        ("PUT", ["meshworks", name, "hold"]) => (
+            "api.set_reply_limit",
+            Box::pin(async move { hold::set_limit(&*caller.await?, name, body::parse(body)?).await.map(ok) }),
+        ),
+        ("DELETE", ["meshworks", name, "hold"]) => {
+            ("api.end_hold", Box::pin(async move { hold::allow(caller.await?, name).await.map(ok) }))
+        }
         ("GET", ["meshworks", name, "people"]) => {
             ("api.list_people", Box::pin(async move { people::list(&*caller.await?, name).await.map(ok) }))
         }

@@ -2,6 +2,7 @@
 //! to the board, and does no I/O.
 
 mod delivery;
+mod hold;
 mod mail;
 mod retention;
 mod tasks;
@@ -15,7 +16,8 @@ use serde::de::DeserializeOwned;
 
 use crate::error::{Code, Error, Result};
 use crate::records::{
-    Agent, Assignment, BOARD, EVERYBODY, Envelope, Identity, Inbox, Live, Member, OWNER, PERSON, Person, Wait, key,
+    Agent, Assignment, BOARD, EVERYBODY, Envelope, Identity, Inbox, Live, Member, OWNER, PERSON, Person, Replies, Wait,
+    key,
 };
 use crate::room::{Stored, revision_of};
 use crate::transaction::Transaction;
@@ -46,6 +48,8 @@ pub(crate) struct Board {
     pub members: Table<Member>,
     pub links: Table<String>,
     counters: Table<u64>,
+    replies: Table<Replies>,
+    hold: Table<u64>,
     /// The envelope (sender, recipient and size) of each stored message, by message id.
     letters: BTreeMap<u64, Letter>,
     /// Maps the name of each `Envelope` record to the id of its message. The name is the random last part of the
@@ -84,11 +88,14 @@ impl Board {
             "members" => set(&mut self.members, name, entry),
             "links" => set(&mut self.links, name, entry),
             "counters" => set(&mut self.counters, name, entry),
+            "replies" => set(&mut self.replies, name, entry),
+            "hold" => set(&mut self.hold, name, entry),
             "envelopes" => return self.apply_message_envelope_change(name, entry.and_then(Stored::decode)),
             _ => {}
         }
         match kind {
             "agents" | "people" if entry.is_none() => Affected::All,
+            "hold" if name == hold::START && entry.is_none() => Affected::All,
             "agents" | "live" | "waits" => Affected::Agent(name.to_owned()),
             "identity" | "members" => Affected::All,
             _ => Affected::None,

@@ -63,8 +63,8 @@ impl Entry {
         self.name.strip_prefix(PREFIX).unwrap_or(self.name)
     }
 
-    /// Checks the arguments that a model chose. Some models fill the optional arguments that they do not need with `""`
-    /// or 0, so these values count as absent.
+    /// Checks the arguments that a model chose. Some models fill the optional arguments that they do not need with `""`,
+    /// `[]` or 0, so these values count as absent.
     pub(crate) fn check_from_model(&self, mut arguments: Value) -> Result<Map<String, Value>, Error> {
         let InputSchema { properties, required } = &self.input_schema;
         if let Value::Object(given) = &mut arguments {
@@ -72,7 +72,7 @@ impl Entry {
             given.retain(|name, value| {
                 let is_zero = value.as_f64() == Some(0.0) && !MEANINGFUL_ZEROS.contains(&name.as_str());
                 let is_optional = properties.contains_key(name) && !required.contains(name);
-                !(is_optional && (is_zero || value.as_str() == Some("")))
+                !(is_optional && (is_zero || value.as_str() == Some("") || value.as_array().is_some_and(Vec::is_empty)))
             });
         }
         self.check(arguments)
@@ -159,6 +159,7 @@ mod tests {
             ("read", json!({"agent": "", "before": 0, "limit": 0, "wait_for_previous": true}), json!({})),
             ("edit_agent", json!({"name": "a", "role": "", "meshwork": ""}), json!({"name": "a"})),
             ("done", json!({"report": "r", "task": "", "state": "", "progress": 0}), json!({"report": "r"})),
+            ("edit_task", json!({"task": "t1", "waits_for": []}), json!({"task": "t1"})),
             ("remember", json!({"key": "k", "value": ""}), json!({"key": "k", "value": ""})),
             ("wait", json!({"after": 0, "seconds": 0}), json!({"after": 0, "seconds": 0})),
         ] {
@@ -199,6 +200,8 @@ mod tests {
             ("wait", json!({"after": u64::MAX}), "after", "must be an integer"),
             ("wait", json!([]), "arguments", "must be a JSON object"),
             ("whoami", json!({"x": 1}), "x", "takes no arguments"),
+            ("add_task", json!({"title": "a", "waits_for": "t1"}), "waits_for", "must be a list"),
+            ("add_task", json!({"title": "a", "waits_for": [1]}), "waits_for", "must be a string"),
             ("tasks", json!({"mine": "yes"}), "mine", "true or false"),
             ("tasks", json!({"state": "new"}), "state", "open, claimed, done, failed, all"),
             ("create_meshwork", json!({"name": "Not A Name"}), "name", "lower case"),

@@ -45,6 +45,8 @@ pub(crate) enum Code {
     TaskClosed,
     TaskTaken,
     TaskUnknown,
+    /// The task waits for other tasks.
+    TaskWaiting,
     TooLarge,
     Unauthorized,
     Unavailable,
@@ -85,7 +87,7 @@ impl Error {
             Forbidden | NotLinked => StatusCode::FORBIDDEN,
             AgentUnknown | MeshworkUnknown | NotFound | TaskUnknown => StatusCode::NOT_FOUND,
             AgentLiveElsewhere | ClaimLost | InviteUsed | KeyReused | LimitReached | MemoryFull | NameTaken
-            | TaskClosed | TaskTaken | VersionConflict => StatusCode::CONFLICT,
+            | TaskClosed | TaskTaken | TaskWaiting | VersionConflict => StatusCode::CONFLICT,
             InviteGone => StatusCode::GONE,
             MessageTooLong | TooLarge | ValueTooLong => StatusCode::PAYLOAD_TOO_LARGE,
             InboxFull | RateLimited => StatusCode::TOO_MANY_REQUESTS,

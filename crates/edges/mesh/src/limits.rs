@@ -5,6 +5,8 @@ pub(crate) const MAX_AGENTS: usize = 200;
 pub(crate) const MAX_PEOPLE: usize = 50;
 pub(crate) const MAX_LINKS: usize = 50;
 pub(crate) const MAX_OPEN_TASKS: usize = 10_000;
+/// Maximum number of tasks for which one task waits. Each takes two of a commit's 128 conditions.
+pub(crate) const MAX_PREREQUISITES: usize = 20;
 pub(crate) const MAX_NOTES: u64 = 100;
 pub(crate) const MAX_PAD_ENTRIES: usize = 1_000;
 /// Maximum number of event streams that one gateway serves to a meshwork's members, and again to its spectators.
@@ -25,6 +27,9 @@ pub(crate) const MAX_UNCONFIRMED_BROADCASTS: usize = 5_000;
 pub(crate) const MAX_MESSAGES: usize = 10_000;
 /// Maximum number of messages that await delivery to one linked meshwork.
 pub(crate) const MAX_OUTBOX_MESSAGES: usize = 100;
+/// Number of replies among agents, without a person's message or progress on a task, after which messages are held.
+pub(crate) const DEFAULT_REPLY_LIMIT: u64 = 100;
+pub(crate) const MAX_REPLY_LIMIT: u64 = 1_000_000;
 
 pub(crate) const MAX_TEXT_BYTES: usize = 32 << 10;
 pub(crate) const MAX_REPORT_BYTES: usize = 4 << 10;

@@ -25,7 +25,7 @@ pub(crate) struct BoardView {
     /// True once a record was omitted. The board then takes no further change, because an agent that confirmed a later
     /// message would lose an omitted one.
     is_frozen: bool,
-    /// True if the present commit ends claims or removes a member.
+    /// True if the present commit ends claims, closes a task or removes a member.
     outdates_tasks: bool,
 }
 
@@ -68,7 +68,8 @@ impl View for BoardView {
             _ if self.is_frozen => {}
             Change::Written(entry) => self.affected.push(self.board.apply(key, Some(entry))),
             Change::Removed => {
-                self.outdates_tasks |= matches!(key.split('/').nth(1), Some("claims" | "agents" | "people"));
+                self.outdates_tasks |=
+                    matches!(key.split('/').nth(1), Some("claims" | "assignments" | "agents" | "people"));
                 self.affected.push(self.board.apply(key, None));
             }
             Change::Omitted(_) => self.is_frozen = true,

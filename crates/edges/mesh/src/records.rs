@@ -70,9 +70,13 @@ keys! {
     /// Records that this meshwork wants a link to another meshwork, to exchange messages. The key ends with the other
     /// meshwork's name, and the value is that meshwork's `Identity::id`.
     link "board/links/";
-    /// A counter. The key ends with the counter's name: `agents`, `tasks`, `pad`, `people`, `dropped`, `notes/AGENT` or
-    /// `received/MESHWORK-ID`.
+    /// A counter. The key ends with the counter's name: `agents`, `tasks`, `pad`, `people`, `dropped`,
+    /// `prerequisites`, `notes/AGENT` or `received/MESHWORK-ID`.
     counter "board/counters/";
+    /// `Replies`, by agent.
+    replies "board/replies/";
+    /// The numbers `limit`, `restart` and `start`, which decide whether messages are held; see `board::hold`.
+    hold "board/hold/";
     /// Key of a `Message` record. The key ends with the random id of the message's `Envelope` record.
     message "messages/";
     /// `Outgoing`, by `TARGET-MESHWORK-ID/RANDOM-ID`.
@@ -159,6 +163,32 @@ pub(crate) struct Inbox {
     /// Revision of the agent's last report at the time of the last answer.
     #[serde(default)]
     pub report: u64,
+    /// The value of `confirmed` when `window` first waited.
+    #[serde(default)]
+    pub inherited: u64,
+    /// Set once an empty answer was given during a hold.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overtaken: Option<Overtaken>,
+}
+
+/// The range of the `after` values of empty answers during a hold. They may lie above the ids of held messages, but
+/// confirm none of them.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Overtaken {
+    /// The id up to which the agent had confirmed its messages.
+    pub confirmed: u64,
+    /// The highest such `after`.
+    pub after: u64,
+}
+
+/// An agent's share of the team's count of replies.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Replies {
+    pub count: u64,
+    /// Revision of the record `hold/restart` since which `count` counts.
+    pub restart: u64,
+    /// The agent's `Inbox::given` at its last reply.
+    pub given: u64,
 }
 
 /// The part of a message that decides who gets it.
@@ -233,6 +263,9 @@ pub(crate) struct Task {
     pub assignment: Assignment,
     /// The member that cancelled the task. The task's state is then `Failed`, which all versions can read.
     pub cancelled_by: Option<String>,
+    /// The ids of the tasks that must be done first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waits_for: Vec<String>,
 }
 
 /// The fields of a task that determine which agent may work on it.
@@ -262,6 +295,34 @@ pub(crate) struct Assignment {
     /// before the upgrade.
     #[serde(default)]
     pub announces_expiry: bool,
+    /// Id of the window that made the claim.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub window: Option<String>,
+    #[serde(flatten)]
+    pub blockers: Blockers,
+}
+
+/// The tasks that keep a task from being claimed.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Blockers {
+    /// The ids in `Task::waits_for` of the tasks that are not done yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub blocked_by: Vec<String>,
+    /// The ids in `blocked_by` of the tasks that have failed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub blocked_by_failed: Vec<String>,
+}
+
+impl Blockers {
+    pub fn is_empty(&self) -> bool {
+        self.blocked_by.is_empty()
+    }
+
+    /// Adds the task `id`, unless it is done.
+    pub fn add(&mut self, id: &str, state: TaskState) {
+        self.blocked_by.extend((state != TaskState::Done).then(|| id.to_owned()));
+        self.blocked_by_failed.extend((state == TaskState::Failed).then(|| id.to_owned()));
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,8 +20,10 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::actor::Actor;
+use crate::board::Board;
 use crate::caller::Caller;
 use crate::error::{Code, Error, Result};
+use crate::instructions;
 use crate::receipts::Receipts;
 use crate::transaction::{Transaction, to_json};
 pub(crate) use arguments::Arguments;
@@ -51,7 +53,7 @@ pub(crate) fn truncate_to_answer_size_limit<T: Serialize>(items: &mut Vec<T>, ma
 /// Runs a tool for a caller that has connected with an account's key, but without naming an agent.
 pub(crate) async fn call_tool_without_agent(caller: &Caller, tool: &str, arguments: &Arguments) -> Result<Answer> {
     match tool {
-        "whoami" => Ok(fields(json!({"live": false, "account": caller.kind()}))),
+        "whoami" => Ok(fields(json!({"live": false, "account": caller.kind(), "rules": instructions::FOR_ACCOUNT}))),
         "create_meshwork" | "add_agent" | "edit_agent" | "remove_agent" => {
             manage::call(caller, None, tool, arguments).await
         }
@@ -129,7 +131,8 @@ async fn write(actor: &Actor, tool: &str, arguments: &Arguments, call_id: Option
         if let Some(answer) = receipts.find(actor, &mut transaction).await? {
             return Ok((Transaction::default(), answer));
         }
-        let answer = Box::pin(plan(actor, tool, arguments, &mut transaction)).await?;
+        let mut answer = Box::pin(plan(actor, tool, arguments, &mut transaction)).await?;
+        meshwork.read(|board| count_towards_hold(actor, board, &mut answer, &mut transaction));
         receipts.store(actor, &answer, tool == "send", &mut transaction);
         Ok((transaction, answer))
     };
@@ -139,7 +142,22 @@ async fn write(actor: &Actor, tool: &str, arguments: &Arguments, call_id: Option
         answer.extend(committed.posted.map(|id| ("id".to_owned(), json!(id))));
         Box::pin(messages::forward(actor, arguments)).await;
     }
+    if matches!(tool, "done" | "edit_task") && arguments.text("task").is_some() {
+        Box::pin(tasks::free_waiting_tasks(actor, &mut answer)).await;
+    }
     Ok(answer)
+}
+
+/// Counts an agent's message as a reply, or restarts the count if a person speaks or a task advances.
+fn count_towards_hold(actor: &Actor, board: &Board, answer: &mut Answer, transaction: &mut Transaction) {
+    if transaction.advances_task || (actor.is_person() && transaction.writes_to_agents) {
+        board.restart_reply_count(transaction);
+    } else if transaction.writes_to_agents && board.is_holding() {
+        let hint = "messages are held until a person allows them or a task advances; do not send it again, but wait";
+        answer.extend(fields(json!({"held": true, "hint": hint})));
+    } else if transaction.writes_to_agents {
+        board.count_reply(&actor.agent, actor.meshwork.name(), transaction);
+    }
 }
 
 async fn plan(actor: &Actor, tool: &str, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
@@ -147,7 +165,7 @@ async fn plan(actor: &Actor, tool: &str, arguments: &Arguments, transaction: &mu
         "take_over" => status::take_over(actor, transaction),
         "send" => messages::send(actor, arguments, transaction).await,
         "done" => tasks::report(actor, arguments, transaction).await,
-        "add_task" => tasks::add(actor, arguments, transaction),
+        "add_task" => tasks::add(actor, arguments, transaction).await,
         "edit_task" => tasks::edit(actor, arguments, transaction).await,
         "claim_task" => tasks::claim(actor, arguments, transaction).await,
         "remember" => memory::remember(actor, arguments, transaction).await,

@@ -18,9 +18,13 @@ pub(crate) struct Transaction {
     messages: conclave_edge::Transaction,
     /// Number of records that refer to the last message.
     puts_after_post: u64,
-    /// Name of the last message that this transaction stores. The message and its envelope are stored under two keys
+    /// Name of the first message that this transaction stores. The message and its envelope are stored under two keys
     /// that both end with this name.
     pub envelope_name: Option<String>,
+    /// True if the transaction stores a message for an agent.
+    pub writes_to_agents: bool,
+    /// True if the transaction claims a task for the first time, raises its progress, or finishes it.
+    pub advances_task: bool,
 }
 
 /// The result of a transaction that was applied.

@@ -1,5 +1,5 @@
 //! Does the periodic work for each meshwork that this gateway has in memory. It renews the leases of waiting agents,
-//! fetches messages that other meshworks sent to this one, announces expired claims, and logs tool calls.
+//! fetches messages that other meshworks sent to this one, updates outdated tasks, and logs tool calls.
 //!
 //! A failure needs no handling here, because the same work is done again after the next interval.
 
@@ -107,7 +107,8 @@ async fn update_outdated_tasks(room: &Room, mirror: &Arc<Mirror>) {
     loop {
         mirror.tasks_outdated.notified().await;
         let meshwork = Meshwork { room: room.clone(), mirror: mirror.clone() };
-        if Box::pin(tasks::update_outdated(meshwork)).await.is_err() {
+        let waiting = Box::pin(tasks::update_waiting(&meshwork)).await;
+        if waiting.and(Box::pin(tasks::update_outdated(meshwork)).await).is_err() {
             sleep(TASK_RETRY_PAUSE).await;
             mirror.tasks_outdated.notify_one();
         }

@@ -1,5 +1,7 @@
 //! Parses the JSON body of a management request.
 
+use std::ops::RangeInclusive;
+
 use serde_json::{Map, Value};
 
 use crate::error::{Error, Result};
@@ -32,9 +34,14 @@ impl Fields {
 
     /// Removes the field `name` from the body and returns its value, which must be a whole number from 1 to `limit`.
     pub fn count(&mut self, name: &str, limit: u64) -> Result<Option<u64>> {
-        let invalid = || Error::invalid(name, format!("must be a whole number from 1 to {limit}"));
-        let count = |value: Value| value.as_u64().filter(|count| (1..=limit).contains(count)).ok_or_else(invalid);
-        self.0.remove(name).map(count).transpose()
+        self.number(name, 1..=limit)
+    }
+
+    pub fn number(&mut self, name: &str, range: RangeInclusive<u64>) -> Result<Option<u64>> {
+        let invalid =
+            || Error::invalid(name, format!("must be a whole number from {} to {}", range.start(), range.end()));
+        let number = |value: Value| value.as_u64().filter(|number| range.contains(number)).ok_or_else(invalid);
+        self.0.remove(name).map(number).transpose()
     }
 
     /// Fails if the body still has a field that the handler has not read. The error lists the `accepted` field names.

@@ -91,21 +91,16 @@ impl Feed {
         let (after_revision, greeting, snapshot) = match start {
             Start::After(revision) => (revision, None, Snapshot::default()),
             Start::Recent(revisions) => {
-                let revision = meshwork.mirror.revision().saturating_sub(revisions).max(1);
+                let revision = recent_revision(&caller, &meshwork, revisions).await?;
                 let you = Some(caller.name_in(&meshwork, &membership)?).filter(|name| !name.is_empty());
                 let owner = meshwork.identity()?.owner;
                 let data = json!({"revision": revision, "owner": owner, "membership": membership.kind(), "you": you});
                 (revision, Some(("start", json!(fields(data)))), Snapshot::at(revision))
             }
         };
-        let topics = vec![Topic::Messages.into(), Topic::State.into()];
-        let watch = WatchRoomRequest { name: meshwork.room.path(), after_revision, topics };
-        let stream = match caller.access.client()?.watch_room(watch).await {
-            Err(error) if error.reason == Some(ErrorReason::CursorAhead) => {
-                return Err(Error::invalid("after", "is not a revision of this meshwork; start again with 0"));
-            }
-            stream => stream?,
-        };
+        let stream = watch(&caller, &meshwork, after_revision).await?;
+        let stream =
+            stream.ok_or_else(|| Error::invalid("after", "is not a revision of this meshwork; start again with 0"))?;
         let mut checks = interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let backlog = Footprint::current().waiting();
@@ -150,6 +145,36 @@ impl Feed {
             }
         }
     }
+}
+
+/// Returns `None` if the room never had the revision.
+async fn watch(
+    caller: &Caller,
+    meshwork: &Meshwork,
+    after_revision: u64,
+) -> Result<Option<EventStream<WatchRoomRequest>>> {
+    let topics = vec![Topic::Messages.into(), Topic::State.into()];
+    let request = WatchRoomRequest { name: meshwork.room.path(), after_revision, topics };
+    match caller.access.client()?.watch_room(request).await {
+        Err(error) if error.reason == Some(ErrorReason::CursorAhead) => Ok(None),
+        stream => Ok(Some(stream?)),
+    }
+}
+
+/// Returns the revision that lies `distance` before the present. The revisions of a room jump when it is restored,
+/// forked or created again. If that revision was skipped, bisects for the end of the jump.
+async fn recent_revision(caller: &Caller, meshwork: &Meshwork, distance: u64) -> Result<u64> {
+    let mut known = meshwork.mirror.revision().max(1);
+    let mut candidate = known.saturating_sub(distance).max(1);
+    let mut skipped = candidate - 1;
+    while candidate < known {
+        match watch(caller, meshwork, candidate).await? {
+            Some(_) => known = candidate,
+            None => skipped = candidate,
+        }
+        candidate = skipped + (known - skipped).div_ceil(2);
+    }
+    Ok(known)
 }
 
 impl Batch {

@@ -67,6 +67,7 @@ fn counts(board: &Board) -> Answer {
         "agents": Vec::from_iter(board.agents.keys()),
         "statuses": statuses,
         "tasks": {"open": tasks(TaskState::Open), "claimed": tasks(TaskState::Claimed)},
+        "held": board.describe_hold(),
     }))
 }
 

@@ -63,12 +63,17 @@ impl Board {
 
     /// Returns the number of the member's messages that have not been delivered to it yet.
     pub fn unread(&self, member: &str) -> usize {
-        self.letters_for(member, self.given(member)).count()
+        self.deliverable_to(member, self.given(member)).count()
     }
 
     /// Returns all stored messages, oldest first.
     pub fn letters(&self) -> impl DoubleEndedIterator<Item = &Letter> {
         self.letters.values()
+    }
+
+    /// True if the agent may read the message: it has sent it, or the message is for it and not held.
+    pub fn is_readable_by(&self, letter: &Letter, agent: &str) -> bool {
+        self.involves(letter, agent) && (letter.envelope.from == agent || !self.is_held_from(letter, agent))
     }
 
     /// True if the member sent the message or is a recipient of it.
@@ -84,6 +89,11 @@ impl Board {
     pub fn letters_for<'a>(&'a self, member: &'a str, after: u64) -> impl Iterator<Item = &'a Letter> {
         let letters = self.letters.range((Excluded(after), Unbounded)).map(|(_, letter)| letter);
         letters.filter(move |letter| self.is_for(letter, member))
+    }
+
+    /// Like [`Board::letters_for`], without the messages that are held.
+    pub(super) fn deliverable_to<'a>(&'a self, member: &'a str, after: u64) -> impl Iterator<Item = &'a Letter> {
+        self.letters_for(member, after).take_while(move |letter| !self.is_held_from(letter, member))
     }
 
     /// True if the message is for `member`. A broadcast is for all agents except its sender. A member gets no message
@@ -130,10 +140,11 @@ impl Board {
         let (name, body) = (random_id(), to_json(message));
         let (from, to) = (message.from.clone(), message.to[0].clone());
         let bytes = body.len();
+        transaction.writes_to_agents |= !to.contains(PERSON);
         transaction.post_letter(body);
         let envelope = |offset| Envelope { from, to, bytes, offset, origin, news };
         transaction.put_record_referencing_posted_message(&key::envelope(&name), envelope);
         transaction.put(&key::message(&name), message);
-        transaction.envelope_name = Some(name);
+        transaction.envelope_name.get_or_insert(name);
     }
 }

@@ -66,7 +66,7 @@ impl Board {
     }
 
     /// Returns the old messages that the next commit with a message deletes. A message that a member sent to one
-    /// recipient is never among them before it is confirmed.
+    /// recipient is never among them before it is confirmed, and neither is a held message.
     pub(super) fn forgettable(&self) -> Vec<&Letter> {
         let beyond = |kept: usize| (self.letters.len() + 1).saturating_sub(kept);
         let all = self.two_slowest_readers(|_| true);
@@ -78,7 +78,10 @@ impl Board {
                 self.is_confirmed(letter, &all)
             }
         });
-        old.map(|(_, letter)| letter).take(DELETIONS_PER_COMMIT).collect()
+        old.map(|(_, letter)| letter)
+            .take_while(|letter| !self.is_after_start_of_hold(letter))
+            .take(DELETIONS_PER_COMMIT)
+            .collect()
     }
 
     fn is_present(&self, agent: &str) -> bool {

@@ -1,6 +1,7 @@
 //! Computes each task's present state from the stored records, and decides which agent is offered which task.
 
 use std::cmp::Reverse;
+use std::collections::{HashMap, VecDeque};
 
 use super::Board;
 use crate::records::{Assignment, TaskState};
@@ -58,14 +59,34 @@ impl Board {
 
     /// True if the agent holds no task, and could take one.
     pub(super) fn is_free_for_open_task(&self, agent: &str) -> bool {
-        self.offered_tasks(agent) > 0 && self.held_task(agent).is_none()
+        self.offered_tasks(agent) > 0 && self.held_tasks(agent).next().is_none()
     }
 
-    /// Returns the id of one of the tasks that the agent holds.
-    pub fn held_task(&self, agent: &str) -> Option<&str> {
-        let holds =
-            |task: &Assignment| task.holder.as_deref() == Some(agent) && self.state_of(task) == TaskState::Claimed;
-        self.assignments.iter().find(|(_, task)| holds(&task.value)).map(|(id, _)| id.as_str())
+    /// Returns the tasks that the agent holds, with their ids.
+    pub fn held_tasks<'a>(&'a self, agent: &'a str) -> impl Iterator<Item = (&'a str, &'a Assignment)> {
+        let tasks = self.assignments.iter().map(|(id, task)| (id.as_str(), &task.value));
+        tasks
+            .filter(move |(_, task)| task.holder.as_deref() == Some(agent) && self.state_of(task) == TaskState::Claimed)
+    }
+
+    /// Returns a shortest chain of unfinished tasks, each of which waits for the next, from one of `first` to `last`.
+    pub fn path_of_waiting<'a>(&'a self, first: &'a [String], last: &str) -> Option<Vec<&'a str>> {
+        let mut previous = HashMap::new();
+        let mut pending = VecDeque::from_iter(first.iter().map(|id| (id.as_str(), None)));
+        while let Some((id, waiter)) = pending.pop_front() {
+            if previous.contains_key(id) {
+                continue;
+            }
+            previous.insert(id, waiter);
+            if id == last {
+                let mut path = Vec::from_iter(std::iter::successors(Some(id), |id| previous[id]));
+                path.reverse();
+                return Some(path);
+            }
+            let next = self.assignments.get(id).into_iter().flat_map(|task| &task.value.blockers.blocked_by);
+            pending.extend(next.map(|next| (next.as_str(), Some(id))));
+        }
+        None
     }
 
     pub(super) fn is_offered_to(&self, task: &Assignment, member: &str) -> bool {
@@ -73,7 +94,9 @@ impl Board {
     }
 
     fn may_take(&self, task: &Assignment, member: &str) -> bool {
-        self.state_of(task) == TaskState::Open && task.assignee.as_ref().is_none_or(|assignee| assignee == member)
+        self.state_of(task) == TaskState::Open
+            && task.blockers.is_empty()
+            && task.assignee.as_ref().is_none_or(|assignee| assignee == member)
     }
 }
 

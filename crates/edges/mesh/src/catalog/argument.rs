@@ -24,6 +24,7 @@ pub(super) struct Argument {
     #[serde(rename = "enum")]
     choices: Option<Vec<String>>,
     pattern: Option<Pattern>,
+    items: Option<Box<Argument>>,
 }
 
 #[derive(Deserialize)]
@@ -32,6 +33,7 @@ enum Kind {
     String,
     Integer,
     Boolean,
+    Array,
 }
 
 /// The regular expressions that an argument's schema may use. Each is checked by a hand-written function.
@@ -50,9 +52,16 @@ impl Argument {
             (Kind::String, _) => return Err("must be a string".to_owned()),
             (Kind::Boolean, Value::Bool(_)) => {}
             (Kind::Boolean, _) => return Err("must be true or false, without quotes".to_owned()),
+            (Kind::Array, Value::Array(items)) => return items.iter().map(|item| self.check_item(item)).collect(),
+            (Kind::Array, _) => return Err("must be a list in square brackets".to_owned()),
             (Kind::Integer, _) => return self.check_integer(&value).map(Value::from),
         }
         Ok(value)
+    }
+
+    fn check_item(&self, item: &Value) -> Result<Value, String> {
+        let Some(schema) = &self.items else { return Ok(item.clone()) };
+        schema.check(item.clone()).map_err(|problem| format!("has an item that {problem}"))
     }
 
     fn check_text(&self, text: &str) -> Result<(), String> {

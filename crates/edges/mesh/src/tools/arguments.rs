@@ -19,6 +19,10 @@ impl Arguments {
         self.0.get(name)?.as_str()
     }
 
+    pub fn texts(&self, name: &str) -> Option<Vec<&str>> {
+        Some(self.0.get(name)?.as_array()?.iter().filter_map(Value::as_str).collect())
+    }
+
     pub fn required(&self, name: &str) -> Result<&str> {
         self.text(name).ok_or_else(|| Error::invalid(name, "is missing"))
     }

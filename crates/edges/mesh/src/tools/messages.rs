@@ -86,7 +86,7 @@ pub(super) async fn read(actor: &Actor, arguments: &Arguments) -> Result<Answer>
     let wanted =
         |letter: &&Letter| letter.id < before && arguments.text("agent").is_none_or(|agent| involves(letter, agent));
     let mut page = actor.meshwork.read(|board| {
-        let history = board.letters().rev().filter(|letter| board.involves(letter, &actor.agent));
+        let history = board.letters().rev().filter(|letter| board.is_readable_by(letter, &actor.agent));
         Page::of(history.filter(wanted), limit, actor.size.bytes)
     });
     let before = page.last_id().filter(|_| page.more);

@@ -99,7 +99,7 @@ async fn load(actor: &Actor, kind: &str, name: &str) -> Result<Option<String>> {
         "message" => {
             let key = meshwork.read(|board| {
                 let letter = board.letter(name.parse().ok()?)?;
-                board.involves(letter, agent).then(|| key::message(&letter.name))
+                board.is_readable_by(letter, agent).then(|| key::message(&letter.name))
             });
             let Some(key) = key else { return Ok(None) };
             room.get::<Message>(&key).await?.map(|message| message.value.text)

@@ -50,6 +50,7 @@ async fn plan_removal(meshwork: &Meshwork, name: &str) -> Result<(Transaction, b
         key::report(name),
         key::wait(name),
         key::inbox(name),
+        key::replies(name),
         key::agent(name),
     ] {
         transaction.delete(&key);
@@ -69,8 +70,9 @@ pub(super) async fn link(meshwork: &Meshwork, target: &str) -> Result<Answer> {
     removed.await
 }
 
-/// Deletes a meshwork's room, and with it all data and the guests' keys.
+/// Moves a meshwork's room to the trash, and with it all data and the guests' keys.
 pub(crate) async fn meshwork(meshwork: &Meshwork) -> Result<Answer> {
-    meshwork.room.call(DeleteRoomRequest { name: meshwork.room.path(), ..Default::default() }).await?;
-    Ok(fields(json!({"meshwork": meshwork.name(), "found": true})))
+    let deleted = meshwork.room.call(DeleteRoomRequest { name: meshwork.room.path(), ..Default::default() }).await?;
+    let trash_id = Some(deleted.trash_id).filter(|id| !id.is_empty());
+    Ok(fields(json!({"meshwork": meshwork.name(), "found": true, "trash_id": trash_id})))
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 
-use super::{Answer, Arguments, fields, truncate_to_answer_size_limit};
+use super::{Answer, Arguments, fields, tasks, truncate_to_answer_size_limit};
 use crate::actor::{Actor, add_agent_lease_writes, describe};
 use crate::board::Board;
 use crate::error::{Code, Error, Result};
+use crate::instructions;
 use crate::meshwork::Meshwork;
 use crate::names::shorten;
 use crate::records::key;
@@ -28,6 +29,7 @@ pub(super) async fn whoami(actor: &Actor) -> Result<Answer> {
     let prompt = meshwork.room.get::<String>(&key::prompt(agent)).await?;
     meshwork.read(|board| {
         let elsewhere = actor.live_record_of_other_window(board).map(describe);
+        let held = tasks::held_by(board, agent);
         Ok(fields(json!({
             "live": actor.check(board).is_ok(),
             "account": caller.kind(),
@@ -36,6 +38,9 @@ pub(super) async fn whoami(actor: &Actor) -> Result<Answer> {
             "role": board.agent(agent)?.value.role,
             "launch_prompt": prompt.map(|prompt| prompt.value),
             "elsewhere": elsewhere,
+            "rules": instructions::FOR_AGENT,
+            "your_tasks": held,
+            "hint": held.is_some().then_some(tasks::HOLDING_HINT),
         })))
     })
 }
@@ -70,6 +75,7 @@ pub(crate) async fn status(actor: &Actor, arguments: &Arguments) -> Result<Answe
             "people": Vec::from_iter(people),
             "more": Some(names.len() - agents.len()).filter(|more| *more > 0),
             "next_page": names.get(agents.len()),
+            "held": board.describe_hold(),
         });
         (fields(answer), Vec::from_iter(board.links.keys().filter(|_| !hides_links).cloned()))
     });

@@ -11,28 +11,42 @@ mod expiry;
 mod list;
 mod news;
 mod store;
+mod waiting;
+
+use std::time::Duration;
 
 use serde_json::json;
 
 use super::{Answer, Arguments, fields};
 use crate::actor::Actor;
+use crate::board::Board;
 use crate::error::{Code, Error, Result, check_below_limit, check_length};
 use crate::limits::{MAX_DETAIL_BYTES, MAX_OPEN_TASKS, MAX_REPORT_BYTES};
 use crate::names::random_id;
-use crate::records::{Assignment, EVERYBODY, Message, MessageKind, Task, TaskState, key};
+use crate::records::{Assignment, Blockers, EVERYBODY, Message, MessageKind, Task, TaskState, key};
 use crate::room::{format_time, revision_of};
 use crate::transaction::{Transaction, to_json};
 pub(super) use edit::edit;
 pub(crate) use expiry::update_outdated;
 pub(crate) use list::list;
 use store::{COUNTER, load_task_for_update, save, show};
+pub(crate) use waiting::update_waiting;
 
 /// Number of agents of which a task remembers that they released it. Gateways keep these names in memory.
 const MAX_DECLINERS: usize = 8;
+/// Number of an agent's own tasks that an answer names.
+const MAX_NAMED_TASKS: usize = 20;
+/// Longest time that a call spends on the tasks that waited for its own. The upkeep does the rest.
+const FREEING_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const HOLDING_HINT: &str =
+    "you hold `your_tasks`; read each with meshcode_tasks, then finish or release it with meshcode_done";
 
-pub(super) fn add(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
+pub(super) async fn add(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     let (title, detail) = (arguments.required("title")?, arguments.bounded("detail", MAX_DETAIL_BYTES)?);
     let assignee = arguments.text("assignee").filter(|name| !name.is_empty() && *name != EVERYBODY);
+    let waits_for = waiting::requested(arguments)?.unwrap_or_default();
+    let blockers = waiting::blockers(&actor.meshwork, &waits_for, transaction).await?;
+    waiting::check_none_has_failed(&blockers, &Blockers::default())?;
     actor.meshwork.read(|board| {
         check_below_limit("open tasks", board.assignments.len(), MAX_OPEN_TASKS, "finish some first")?;
         let number = board.counter(COUNTER) + 1;
@@ -46,14 +60,16 @@ pub(super) fn add(actor: &Actor, arguments: &Arguments, transaction: &mut Transa
             progress: None,
             report: None,
             cancelled_by: None,
+            waits_for,
             assignment: Assignment {
                 priority: arguments.number("priority").unwrap_or(0) as u8,
                 assignee: assignee.map(|name| board.recipient(name)).transpose()?,
                 author: Some(actor.agent.clone()),
+                blockers,
                 ..Assignment::default()
             },
         };
-        if let Some(assignee) = &task.assignment.assignee {
+        if let Some(assignee) = task.assignment.assignee.as_ref().filter(|_| task.assignment.blockers.is_empty()) {
             board.check_inbox_has_space(assignee)?;
             let (from, to, text) = (actor.agent.clone(), [assignee.to_owned()], title.to_owned());
             let message =
@@ -87,7 +103,7 @@ pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mu
     meshwork.read(|board| {
         let shown = |task: &Task| show(board, task, TaskState::Claimed);
         match state {
-            TaskState::Open => {}
+            TaskState::Open => waiting::check_is_ready(&task)?,
             TaskState::Claimed if task.assignment.holder.as_ref() == Some(agent) => {
                 return Ok(fields(json!({"task": shown(&task)})));
             }
@@ -111,7 +127,9 @@ pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mu
         task.assignment.announces_expiry = true;
         task.assignment.holder = Some(agent.clone());
         task.assignment.claim = Some(claim);
+        task.assignment.window = Some(actor.window_id().to_owned());
         task.assignment.attempt += 1;
+        transaction.advances_task = task.assignment.attempt == 1;
         save(board, &task, transaction);
         let mut shown = shown(&task);
         shown.insert("until".into(), json!(format_time((actor.caller.shared.edge.now() + ttl).into())));
@@ -146,6 +164,10 @@ pub(super) async fn report(actor: &Actor, arguments: &Arguments, transaction: &m
         }
         task.report = Some(report.to_owned());
         let progress = arguments.number("progress").map(|progress| progress as u8);
+        transaction.advances_task = match next {
+            TaskState::Done | TaskState::Failed => true,
+            TaskState::Open | TaskState::Claimed => progress.unwrap_or(0) > task.progress.unwrap_or(0),
+        };
         task.progress = if next == TaskState::Done { Some(100) } else { progress.or(task.progress) };
         task.assignment.state = next;
         task.assignment.claim.take_if(|_| next != TaskState::Claimed);
@@ -163,9 +185,27 @@ pub(super) async fn report(actor: &Actor, arguments: &Arguments, transaction: &m
     let entry = fields(json!({"from": agent, "report": report, "task": id, "state": state}));
     transaction.post("mesh.report", to_json(&entry));
     let open_tasks = Some(meshwork.read(|board| board.offered_tasks(agent))).filter(|count| *count > 0);
-    let held = if id.is_none() { meshwork.read(|board| board.held_task(agent).map(str::to_owned)) } else { None };
+    let held = if id.is_none() { meshwork.read(|board| held_by(board, agent)?.into_iter().next()) } else { None };
     let hint = held.map(|id| format!("you still hold task {id}; once it is finished, report with `task` set to {id}"));
     Ok(fields(json!({"task": shown, "open_tasks": open_tasks, "hint": hint})))
+}
+
+/// Returns the ids of the tasks that the agent holds, or `None` if there are none.
+pub(super) fn held_by(board: &Board, agent: &str) -> Option<Vec<String>> {
+    let ids = board.held_tasks(agent).take(MAX_NAMED_TASKS).map(|(id, _)| id.to_owned());
+    Some(Vec::from_iter(ids)).filter(|ids| !ids.is_empty())
+}
+
+/// Updates the tasks that wait for the task in `answer`, so that the caller's next call finds them ready.
+pub(super) async fn free_waiting_tasks(actor: &Actor, answer: &mut Answer) {
+    let meshwork = &actor.meshwork;
+    if !matches!(tokio::time::timeout(FREEING_TIMEOUT, update_waiting(meshwork)).await, Ok(Ok(()))) {
+        meshwork.mirror.tasks_outdated.notify_one();
+    }
+    let open_tasks = meshwork.read(|board| board.offered_tasks(&actor.agent));
+    if open_tasks > 0 && !actor.is_person() {
+        answer.insert("open_tasks".into(), json!(open_tasks));
+    }
 }
 
 /// Records that `agent` has released the task. If the task was meant for that agent, it is now for any agent.

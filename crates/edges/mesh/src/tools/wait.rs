@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
-use super::{Answer, Arguments, fields, messages, parts};
+use super::{Answer, Arguments, fields, messages, parts, tasks};
 use crate::actor::Actor;
 use crate::board::{Board, Delivery, Reader};
 use crate::error::{Code, Error, Result};
@@ -173,16 +173,16 @@ impl Waiting {
     /// Returns all fields of the answer except the messages.
     fn describe(&self, board: &Board, delivery: &Delivery) -> Answer {
         let (agent, page) = (&self.actor.agent, &delivery.page);
-        // Gemini CLI ends a run after five equal calls, so each empty answer has a higher `after`. All later messages
-        // have ids above the revision of the call's record.
-        let idle = revision_of(board.waits.get(agent).filter(|_| page.letters.is_empty()));
         let has_news = delivery.is_due() || (self.after.is_some() && !page.letters.is_empty());
         fields(json!({
-            "after": delivery.after().max(idle),
+            "after": delivery.after,
             "timed_out": !has_news,
             "more": (page.more || page.skips).then_some(true),
             "open_tasks": Some(board.offered_tasks(agent)).filter(|count| *count > 0),
             "missed": board.has_missed_broadcasts(agent, delivery.before.confirmed).then_some(true),
+            "held": board.is_holding().then_some(true),
+            "your_tasks": tasks::held_by(board, agent),
+            "hint": delivery.has_inherited_tasks.then_some(tasks::HOLDING_HINT),
         }))
     }
 
@@ -218,7 +218,7 @@ impl Waiting {
     }
 
     fn answer_without_messages(&self, superseded: bool) -> Answer {
-        let after = self.actor.meshwork.read(|board| board.confirmed(&self.actor.agent));
+        let after = self.actor.meshwork.read(|board| board.position(&self.reader()));
         let flag = superseded.then_some(true);
         fields(json!({"messages": [], "after": after, "timed_out": !superseded, "superseded": flag}))
     }

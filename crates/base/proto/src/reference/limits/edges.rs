@@ -94,6 +94,8 @@ const AGENTS: Section = Section {
                 ("limits.rs", "MAX_PEOPLE", Count, "people of a meshwork"),
                 ("limits.rs", "MAX_LINKS", Count, "links of a meshwork"),
                 ("limits.rs", "MAX_OPEN_TASKS", Count, "unfinished tasks"),
+                ("limits.rs", "MAX_PREREQUISITES", Count, "tasks for which one task waits"),
+                ("limits.rs", "DEFAULT_REPLY_LIMIT", Count, "replies before messages are held, by default"),
                 ("limits.rs", "KEPT_TASKS", Count, "newest tasks, among which finished ones are kept"),
                 ("limits.rs", "MAX_TEXT_BYTES", Bytes, "a message"),
                 ("limits.rs", "MAX_DETAIL_BYTES", Bytes, "a task's detail"),

@@ -65,6 +65,7 @@ fn visible_key<'a>(key: &'a str, reader: &Membership) -> Option<&'a str> {
     let key = key.strip_prefix(BOARD).unwrap_or(key);
     let is_visible = match key.split_once('/')?.0 {
         "agents" | "people" | "live" | "activity" | "waits" | "reports" | "tasks" => true,
+        "hold" => key == "hold/start",
         "pad" => !matches!(reader, Membership::Spectator),
         "claims" | "inboxes" | "memory" | "prompts" | "members" | "invites" | "links" => reader.is_person(),
         _ => false,

@@ -57,7 +57,7 @@ proptest! {
                     prop_assert_eq!(is_prompt, heard.len() < sent.len());
                     if matches!(step, Step::Receive) {
                         heard.extend(ids(&delivery));
-                        after = delivery.after();
+                        after = delivery.after;
                     }
                     if !matches!(step, Step::Lose { is_retried: true }) {
                         call.push('c');
@@ -86,8 +86,8 @@ fn agent_cannot_confirm_messages_beyond_the_last_one_it_was_given() {
     let mut scene = Scene::with_agents(&["ann", "bob"]);
     let id = scene.send("ann", "bob", 1);
     assert_eq!(ids(&scene.wait(&reader("bob", Some(id + 9)))), [id]);
-    assert_eq!(scene.wait(&reader("bob", Some(id + 9))).after(), id);
-    assert_eq!(scene.wait(&reader("bob", Some(0))).after(), id);
+    assert_eq!(scene.wait(&reader("bob", Some(id + 9))).after, id);
+    assert_eq!(scene.wait(&reader("bob", Some(0))).after, id);
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn agent_that_never_confirms_its_messages_still_gets_new_ones() {
     let [first, second] = [30 << 10; 2].map(|bytes| scene.send("ann", "bob", bytes));
     let pages = [(); 10].map(|()| {
         let delivery = scene.wait(&reader("bob", None));
-        (ids(&delivery)[0], delivery.after(), delivery.is_due())
+        (ids(&delivery)[0], delivery.after, delivery.is_due())
     });
     let (old, paused, new) = ((first, first, true), (first, first, false), (second, 0, true));
     assert_eq!(pages, [old, old, paused, paused, paused, paused, paused, new, new, paused]);

@@ -28,9 +28,9 @@ fn task_is_held_only_by_its_holder_and_only_while_the_claim_lasts() {
     let claimed = json!({"state": "claimed", "priority": 0, "holder": "ann", "claim": "one", "attempt": 1});
     scene.put("board/assignments/t1", claimed);
     scene.put("board/claims/ann", json!("one"));
-    assert_eq!(["ann", "bob"].map(|agent| scene.board.held_task(agent)), [Some("t1"), None]);
+    assert_eq!(["ann", "bob"].map(|agent| scene.board.held_tasks(agent).count()), [1, 0]);
     scene.board.apply("board/claims/ann", None);
-    assert_eq!(scene.board.held_task("ann"), None);
+    assert_eq!(scene.board.held_tasks("ann").count(), 0);
 }
 
 #[test]

@@ -5,8 +5,11 @@ use crate::board::Board;
 use crate::records::{EVERYBODY, Message, MessageKind, News, OWNER, Task, TaskState};
 use crate::transaction::Transaction;
 
-/// Offers an open task to its assignee, or else to all agents except `from`.
+/// Offers an open task to its assignee, or else to all agents except `from`. Does nothing while the task waits.
 pub(super) fn offer(board: &Board, task: &Task, from: &str, transaction: &mut Transaction) {
+    if !task.assignment.blockers.is_empty() {
+        return;
+    }
     let to = task.assignment.assignee.as_deref().unwrap_or(EVERYBODY);
     let offer = News::Offer { task: task.id.clone(), attempt: task.assignment.attempt };
     board.store_news(&message(MessageKind::Task, task, [from, to], task.title.clone()), offer, transaction);

@@ -94,6 +94,8 @@ pub(super) fn show(board: &Board, task: &Task, state: TaskState) -> Answer {
     let assignment = &task.assignment;
     let holder = assignment.holder.as_ref().filter(|_| state != TaskState::Open);
     let claims = holder.filter(|_| state == TaskState::Claimed).and_then(|holder| board.claims.get(holder));
+    let list = |ids: &Vec<String>| (!ids.is_empty()).then(|| json!(ids));
+    let blockers = (state == TaskState::Open).then_some(&assignment.blockers);
     fields(json!({
         "id": task.id,
         "title": task.title,
@@ -107,6 +109,9 @@ pub(super) fn show(board: &Board, task: &Task, state: TaskState) -> Answer {
         "progress": task.progress,
         "report": task.report,
         "cancelled_by": task.cancelled_by,
+        "waits_for": list(&task.waits_for),
+        "blocked_by": blockers.and_then(|blockers| list(&blockers.blocked_by)),
+        "blocked_by_failed": blockers.and_then(|blockers| list(&blockers.blocked_by_failed)),
         "by": task.by,
         "time": task.time,
     }))
