@@ -36,7 +36,7 @@ const DESKTOP_FILE: &str = if cfg!(target_os = "macos") {
 };
 /// Each editor's name, its configuration file, and the `hold` parameter expected in that file (the maximum duration of
 /// a `wait` call, in seconds). Paths are relative to the home folder. The folder `code` is the workspace.
-const EDITORS: [(&str, &str, &str); 8] = [
+const EDITORS: [(&str, &str, &str); 9] = [
     ("claude-code", "code/.mcp.json", "3600"),
     ("cursor", "code/.cursor/mcp.json", "50"),
     ("cline", ".cline/data/settings/cline_mcp_settings.json", "3590"),
@@ -44,6 +44,7 @@ const EDITORS: [(&str, &str, &str); 8] = [
     ("windsurf", "code/.devin/mcp_config.json", "50"),
     ("codex", "code/.codex/config.toml", "3590"),
     ("gemini", "code/.gemini/settings.json", "3590"),
+    ("opencode", "code/opencode.json", "3590"),
     ("claude-desktop", DESKTOP_FILE, "50"),
 ];
 
@@ -76,6 +77,7 @@ async fn check_editor_setup_and_removal(owner: &User, editor: &str, file: &str, 
     let original = match editor {
         "codex" => TOML_CONFIGURATION.to_owned(),
         "vscode" => JSON_CONFIGURATION.replace("SERVERS", "servers"),
+        "opencode" => JSON_CONFIGURATION.replace("SERVERS", "mcp"),
         _ => JSON_CONFIGURATION.replace("SERVERS", "mcpServers"),
     };
     let path = write_file(&user, file, &original)?;
@@ -136,5 +138,7 @@ fn parse_bridge_command(configuration: &str) -> Result<(String, Vec<String>)> {
     let end = serve + configuration[serve..].find(']').context("no list of arguments")?;
     let quoted = |text: &str| -> Vec<String> { text.split('"').skip(1).step_by(2).map(str::to_owned).collect() };
     let program = quoted(configuration).into_iter().find(|text| text.starts_with('/')).context("no program")?;
-    Ok((program, quoted(&configuration[start..end])))
+    // opencode has the program in the same list.
+    let arguments = quoted(&configuration[start..end]).into_iter().filter(|word| *word != program).collect();
+    Ok((program, arguments))
 }

@@ -16,6 +16,7 @@ async fn owner_and_guest_manage_a_meshwork_from_the_command_line() -> Result<()>
     guest_works_until_the_owner_revokes_the_key(&owner).await?;
     revoked_invite_cannot_be_used(&owner).await?;
     person_talks_steers_and_cleans_up_under_their_own_name(&owner).await?;
+    owner_sees_waiting_tasks_ends_a_hold_and_restores_the_team(&owner).await?;
     assert_eq!(cluster.panics(), Vec::<String>::new());
     Ok(())
 }
@@ -68,6 +69,30 @@ async fn commands_board_projects_and_status_each_show_the_team(owner: &User) -> 
     let status = owner.run(&["status"]).await?;
     assert_contains(&status, &["olivia", &owner.address, env!("CARGO_PKG_VERSION"), "editor-of-alice"]);
     assert!(!status.contains(&owner.key), "status shows the key");
+    Ok(())
+}
+
+async fn owner_sees_waiting_tasks_ends_a_hold_and_restores_the_team(owner: &User) -> Result<()> {
+    let alice = owner.create_team("night").await?;
+    owner.run(&["task", "add", "night", "build"]).await?;
+    owner.run(&["task", "add", "night", "ship", "--waits-for", "1"]).await?;
+    assert_contains(&owner.run(&["tasks", "night"]).await?, &["BLOCKED BY", "ship   t1"]);
+    let circle = stderr_of_failing_command(owner, &["task", "edit", "night", "t1", "--waits-for", "t2"]).await?;
+    assert_contains(&circle, &["t1 waits for t2, which waits for t1"]);
+
+    assert_contains(&owner.run(&["hold", "night", "--limit", "1"]).await?, &["No messages are held", "0 of 1"]);
+    alice.call("wait", json!({"seconds": 0})).await?;
+    for text in ["noted", "noted again"] {
+        alice.call("send", json!({"to": "bob", "text": text})).await?;
+    }
+    for verb in ["hold", "board"] {
+        assert_contains(&owner.run(&[verb, "night"]).await?, &["1 so far", "hold night --allow"]);
+    }
+    assert_contains(&owner.run(&["hold", "night", "--allow"]).await?, &["No messages are held"]);
+
+    owner.run(&["delete", "night", "--yes"]).await?;
+    owner.run(&["restore", "night"]).await?;
+    assert_contains(&owner.run(&["read", "night", "bob"]).await?, &["noted again"]);
     Ok(())
 }
 

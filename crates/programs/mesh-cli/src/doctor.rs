@@ -65,6 +65,9 @@ pub(crate) async fn run(args: DoctorArgs, address: Option<&str>, program: &Progr
             report.add(&subject, check_editor(&machine, record, editor, program));
         }
     }
+    for warning in editors::EDITORS.iter().filter_map(|editor| warn_of_shared_agents(&machine, editor)) {
+        say(format_args!("warning  {warning}"));
+    }
     let consent = if args.yes { Consent::All } else { Consent::Nothing };
     for old in old_entries::find(&machine, &journal) {
         let subject = format!("entry `{}` of the old meshcode package in {}", old.name, old.file.display());
@@ -152,7 +155,7 @@ fn check_editor(
     let entry = entry::read(machine, editor, folder, &slot)?
         .with_context(|| format!("{file} has no entry `{}`; run `{repair}`", editor.entry_name(&slot)))?;
     let helper = entry.get("headersHelper").and(record.program.to_str());
-    if let Some(name) = entry["command"].as_str().or(helper) {
+    if let Some(name) = entry::command_words(&entry).first().copied().or(helper) {
         let exists = machine.find_program(name, folder).is_some();
         ensure!(exists, "{file} names the program {name}, which is missing or not executable; run `{repair}`");
     }
@@ -162,6 +165,17 @@ fn check_editor(
     let times = format!("{} ends a call after {limit} s and a wait has a hold of {hold} s", editor.title);
     ensure!(limit > hold as f64, "{times}, but the time limit in {file} must be above the hold; run `{repair}`");
     Ok(format!("{file} is in order; {times}"))
+}
+
+/// Returns a warning if one window of the editor can act as several agents.
+fn warn_of_shared_agents(machine: &Machine, editor: &Editor) -> Option<String> {
+    let entries = entry::read_server_entries(machine, editor, &machine.home).ok()?;
+    let agents = entries.as_object()?.values().filter_map(|entry| entry::agent_of(editor, entry));
+    let agents = Vec::from_iter(agents.map(|agent| agent.to_string()));
+    (editor.has_machine_wide_config_file() && agents.len() > 1).then(|| {
+        let (windows, agents) = (editor.windows_that_share_the_file(), lookup::list(&agents));
+        format!("{windows} can act as each of {agents} and read their notes; `setup --remove` takes one out")
+    })
 }
 
 fn call_timeout_seconds(editor: &Editor, entry: &Value) -> f64 {
@@ -203,6 +217,17 @@ mod tests {
                 assert!(finding.contains(&format!("hold of {} s", editor.hold(request.options))), "{finding}");
             }
         }
+    }
+
+    #[test]
+    fn doctor_warns_once_a_file_for_the_whole_machine_has_two_agents() {
+        let home = Home::new();
+        let warnings = ["backend", "tester"].map(|agent| {
+            let request = home.request_for_agent_workspace("claude-desktop", agent);
+            home.install(&request).unwrap();
+            warn_of_shared_agents(&home.machine, request.editor).map(|text| text.contains("shop/backend, shop/tester"))
+        });
+        assert_eq!(warnings, [None, Some(true)]);
     }
 
     #[cfg(unix)]

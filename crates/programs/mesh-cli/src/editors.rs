@@ -1,14 +1,16 @@
 //! The table of supported editors: where each editor stores its MCP server configuration, which settings Conclave's
 //! entry there needs, and how the editor is started.
 
+pub(crate) mod cline;
 pub(crate) mod entry;
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use crate::setup::{Format, Options};
+use crate::setup::{Format, Options, Request};
 use crate::slot::Slot;
 use crate::workspace::Machine;
 
@@ -45,11 +47,15 @@ pub(crate) struct Editor {
     pub hook_file: Option<&'static str>,
     /// Programs with arguments that start the editor in the current folder. The first that is installed is used.
     pub commands: &'static [&'static [&'static str]],
-    /// `None` unless the editor runs in the terminal, as one process for each start.
+    /// `None` unless the first of `commands` runs in the terminal, as one process for each start.
     pub first_prompt: Option<FirstPrompt>,
+    /// Keeps the first of `commands` from connecting to the other agents in a file for the whole machine.
+    pub isolate: Option<Isolate>,
     /// A step that the user must take after `setup`.
     pub advice: Option<&'static str>,
 }
+
+type Isolate = fn(&Machine, &Request, &mut Command) -> Result<()>;
 
 #[derive(Debug)]
 enum Location {
@@ -95,8 +101,8 @@ struct Http {
 enum Credential {
     /// The editor's setting `headersHelper` names a command that prints the HTTP headers, which include the key.
     HelperCommand,
-    /// The key is in an environment variable. The editor's `headers` setting refers to that variable as `${NAME}`,
-    /// with this prefix before the name.
+    /// The key is in an environment variable. The editor's `headers` setting refers to that variable with this
+    /// opening, the name and `}`.
     HeaderWithVariable(&'static str),
     /// The editor's setting `bearer_token_env_var` names the environment variable that holds the key.
     VariableName,
@@ -133,7 +139,7 @@ const WITHIN_40_KB: Option<u32> = Some(12_000);
 
 const CLAUDE_SETTINGS: &str = ".claude/settings.json";
 const PLAIN_HTTP: Http =
-    Http { entry_type: None, url_key: "url", credential: Credential::HeaderWithVariable("env:"), commands: None };
+    Http { entry_type: None, url_key: "url", credential: Credential::HeaderWithVariable("${env:"), commands: None };
 
 /// The values that most editors share. Where an editor documents no time limit, 60 seconds are assumed.
 const COMMON: Editor = Editor {
@@ -155,10 +161,11 @@ const COMMON: Editor = Editor {
     hook_file: None,
     commands: &[],
     first_prompt: None,
+    isolate: None,
     advice: None,
 };
 
-pub(crate) static EDITORS: [Editor; 9] = [
+pub(crate) static EDITORS: [Editor; 10] = [
     Editor {
         name: "claude-code",
         aliases: &["claude", "claudecode"],
@@ -193,6 +200,9 @@ pub(crate) static EDITORS: [Editor; 9] = [
         limit: Some(Limit { key: "timeout", value: 3600, units_per_second: 1 }),
         approval: Some(Approval::ToolList),
         commands: &[&["cline"], &["code", "."]],
+        first_prompt: Some(FirstPrompt::Flag("-i")),
+        isolate: Some(cline::prepare),
+        advice: Some("With --approve, the program `cline` runs every tool without asking, also the shell."),
         ..COMMON
     },
     Editor {
@@ -251,7 +261,7 @@ pub(crate) static EDITORS: [Editor; 9] = [
         location: Location::Workspace(".gemini/settings.json"),
         forwarding: Forwarding::SecretsByReference,
         answer_bytes: WITHIN_40_KB,
-        http: Some(Http { url_key: "httpUrl", credential: Credential::HeaderWithVariable(""), ..PLAIN_HTTP }),
+        http: Some(Http { url_key: "httpUrl", credential: Credential::HeaderWithVariable("${"), ..PLAIN_HTTP }),
         hold_seconds: 3590,
         default_limit_seconds: 600,
         limit: Some(Limit { key: "timeout", value: 3_600_000, units_per_second: 1000 }),
@@ -259,6 +269,29 @@ pub(crate) static EDITORS: [Editor; 9] = [
         commands: &[&["gemini"]],
         first_prompt: Some(FirstPrompt::Flag("--prompt-interactive")),
         advice: Some("Gemini CLI reads this file only in a folder that you trust, so trust the folder when it asks."),
+        ..COMMON
+    },
+    Editor {
+        name: "opencode",
+        aliases: &["open-code"],
+        title: "opencode",
+        location: Location::Workspace("opencode.json"),
+        servers_key: "mcp",
+        stdio_type: Some("local"),
+        add_settings: convert_to_opencode_entry,
+        answer_bytes: WITHIN_40_KB,
+        http: Some(Http {
+            entry_type: Some("remote"),
+            credential: Credential::HeaderWithVariable("{env:"),
+            ..PLAIN_HTTP
+        }),
+        hold_seconds: 3590,
+        limit: Some(Limit { key: "timeout", value: 3_600_000, units_per_second: 1000 }),
+        commands: &[&["opencode"]],
+        first_prompt: Some(FirstPrompt::Flag("--prompt")),
+        advice: Some(
+            "opencode runs every tool without asking, also the shell, unless its setting `permission` differs.",
+        ),
         ..COMMON
     },
     Editor {
@@ -274,7 +307,7 @@ pub(crate) static EDITORS: [Editor; 9] = [
 ];
 
 /// Editor programs to look for, in this order, when the user names no editor. Each is a name or alias in `EDITORS`.
-const DETECTED_PROGRAMS: [&str; 6] = ["claude", "cursor", "code", "windsurf", "codex", "gemini"];
+const DETECTED_PROGRAMS: [&str; 8] = ["claude", "cursor", "code", "windsurf", "codex", "gemini", "cline", "opencode"];
 
 /// Finds an editor by its name or an alias.
 pub(crate) fn parse(name: &str) -> Result<&'static Editor> {
@@ -307,6 +340,21 @@ fn add_codex_settings(entry: &mut Value) {
     entry["startup_timeout_sec"] = json!(60);
 }
 
+/// opencode takes the program and its arguments as one list, and has its own name for `env`.
+fn convert_to_opencode_entry(entry: &mut Value) {
+    let words = json!(entry::command_words(entry));
+    let Value::Object(fields) = entry else { return };
+    if fields.remove("args").is_some() {
+        fields.insert("command".into(), words);
+    } else {
+        // Otherwise a refused key starts an OAuth login.
+        fields.insert("oauth".into(), json!(false));
+    }
+    if let Some(variables) = fields.remove("env") {
+        fields.insert("environment".into(), variables);
+    }
+}
+
 fn names() -> String {
     EDITORS.iter().map(|editor| editor.name).collect::<Vec<_>>().join(", ")
 }
@@ -334,6 +382,17 @@ impl Editor {
         matches!(self.location, Location::Machine(_))
     }
 
+    /// True if each window is a process in a terminal, which reads the files of its workspace.
+    pub(crate) fn runs_only_in_terminal(&self) -> bool {
+        self.first_prompt.is_some() && !self.has_machine_wide_config_file()
+    }
+
+    /// Names the windows that get all agents of a file for the whole machine.
+    pub(crate) fn windows_that_share_the_file(&self) -> String {
+        let exception = self.isolate.map(|_| format!(", except a `{}` that `run` starts,", self.name));
+        format!("every window of {}{}", self.title, exception.unwrap_or_default())
+    }
+
     pub(crate) fn entry_name(&self, slot: &Slot) -> String {
         if self.has_machine_wide_config_file() {
             format!("mesh-{}-{}", slot.mesh, slot.agent)
@@ -354,6 +413,17 @@ mod tests {
         }
         assert!(DETECTED_PROGRAMS.iter().all(|program| parse(program).unwrap().commands[0][0] == *program));
         assert!(parse("emacs").unwrap_err().to_string().contains("claude-code, cursor"));
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn every_terminal_editor_is_found_if_it_is_the_only_one() {
+        for editor in EDITORS.iter().filter(|editor| editor.first_prompt.is_some()) {
+            let mut home = crate::setup::tests::Home::new();
+            home.create_empty_executable(&format!("bin/{}", editor.commands[0][0]));
+            home.machine.search_path = Some(home.machine.home.join("bin").into());
+            assert_eq!(choose(&home.machine, None, None).unwrap().name, editor.name);
+        }
     }
 
     #[test]

@@ -190,9 +190,9 @@ fn editor_command(machine: &Machine, request: &Request, args: &RunArgs) -> Resul
     let commands = editor.commands_for(request.options);
     let installed = commands.iter().find_map(|words| {
         let (name, arguments) = words.split_first()?;
-        Some((machine.find_program(name, &machine.current_folder)?, arguments))
+        Some((machine.find_program(name, &machine.current_folder)?, *name == editor.commands[0][0], arguments))
     });
-    let (path, arguments) = installed.with_context(|| {
+    let (path, is_main_program, arguments) = installed.with_context(|| {
         let names: Vec<&str> = commands.iter().filter_map(|words| words.first().copied()).collect();
         format!(
             "`{}` is not in PATH; install {}, open it yourself in {}, or name another editor with --editor",
@@ -202,6 +202,9 @@ fn editor_command(machine: &Machine, request: &Request, args: &RunArgs) -> Resul
         )
     })?;
     let mut command = Command::new(machine.current_folder.join(path));
+    if let Some(isolate) = editor.isolate.filter(|_| is_main_program) {
+        isolate(machine, request, &mut command)?;
+    }
     let prompt = format!(
         "You are the agent {} of the meshwork {}. Call meshcode_whoami and meshcode_recall. Then call meshcode_wait \
          again and again, and work on the messages and tasks that it brings.",
@@ -209,7 +212,7 @@ fn editor_command(machine: &Machine, request: &Request, args: &RunArgs) -> Resul
     );
     let mut words = arguments.to_vec();
     words.extend(args.editor_arguments.iter().map(String::as_str));
-    match editor.first_prompt.filter(|_| !args.no_prompt) {
+    match editor.first_prompt.filter(|_| is_main_program && !args.no_prompt) {
         Some(FirstPrompt::First) => words.insert(0, &prompt),
         Some(FirstPrompt::Last) => words.push(&prompt),
         Some(FirstPrompt::Flag(flag)) => words.extend([flag, prompt.as_str()]),
@@ -280,7 +283,7 @@ mod tests {
     #[test]
     fn terminal_editors_get_a_first_prompt_and_all_get_the_users_arguments() {
         let mut home = Home::new();
-        for program in ["claude", "codex", "gemini", "cline", "code"] {
+        for program in ["claude", "codex", "gemini", "cline", "code", "opencode"] {
             home.create_empty_executable(&format!("bin/{program}"));
         }
         home.machine.search_path = Some(home.machine.home.join("bin").into());
@@ -289,7 +292,8 @@ mod tests {
             ("claude", false, "PROMPT --mcp-config .mcp.json --mine"),
             ("codex", false, "--no-daemon --mine PROMPT"),
             ("gemini", false, "--mine --prompt-interactive PROMPT"),
-            ("cline", false, "--mine"),
+            ("opencode", false, "--mine --prompt PROMPT"),
+            ("cline", false, "--auto-approve false --mine -i PROMPT"),
             ("cline", true, ". --mine"),
         ] {
             let request = Request { options: Options { http, ..Options::default() }, ..home.request(editor) };

@@ -31,7 +31,8 @@ use conclave_outgoing::proxy;
 
 use crate::api::Refusal;
 use crate::verbs::{
-    board, files, invites, join, members, messages, notes, people, print, projects, removal, spectators, status, tasks,
+    board, files, hold, invites, join, members, messages, notes, people, print, projects, removal, spectators, status,
+    tasks,
 };
 
 const SMALL_BINARY: &str = "conclave-mesh";
@@ -96,6 +97,8 @@ enum Verb {
     Read(messages::ReadArgs),
     /// Show the unread messages that were sent to you, and mark them as read
     Inbox(messages::InboxArgs),
+    /// Show or end the hold on the messages of agents that only answer each other, or change its limit
+    Hold(hold::HoldArgs),
     /// List the tasks of a meshwork
     Tasks(tasks::ListArgs),
     /// Add, show or steer a task
@@ -116,8 +119,10 @@ enum Verb {
     RemoveAgent(removal::AgentArgs),
     /// End the link between two meshworks
     Unlink(removal::LinkArgs),
-    /// Delete a meshwork with all its data
+    /// Move a meshwork with all its data to the trash
     Delete(removal::MeshworkArgs),
+    /// Bring back a meshwork that you have deleted
+    Restore(removal::RestoreArgs),
     /// List the meshworks (teams of agents) and their agents
     #[command(visible_aliases = ["list", "ls"])]
     Projects(verbs::OutputArgs),
@@ -203,6 +208,7 @@ async fn run_verb(verb: Verb, address: Option<&str>, program: &Program) -> Resul
         Verb::Send(args) => messages::send(args, address).await,
         Verb::Read(args) => messages::read(args, address).await,
         Verb::Inbox(args) => messages::inbox(args, address).await,
+        Verb::Hold(args) => hold::run(args, address).await,
         Verb::Tasks(args) => tasks::list(args, address).await,
         Verb::Task(args) => tasks::run(args, address).await,
         Verb::Memory(args) => notes::memory(args, address).await,
@@ -214,6 +220,7 @@ async fn run_verb(verb: Verb, address: Option<&str>, program: &Program) -> Resul
         Verb::RemoveAgent(args) => removal::agent(args, address).await,
         Verb::Unlink(args) => removal::link(args, address).await,
         Verb::Delete(args) => removal::meshwork(args, address).await,
+        Verb::Restore(args) => removal::restore(args, address).await,
         Verb::Projects(args) => projects::run(args, address).await,
         Verb::Doctor(args) => doctor::run(args, address, program).await,
         Verb::Serve(args) => bridge::run(args, address).await,
@@ -273,7 +280,10 @@ mod tests {
             "go backend --role writes -- --model small",
             "send shop @max hello --reply-to 4",
             "task add shop Add an index --assignee backend --priority 3",
+            "task add shop Release --waits-for t1,t2",
+            "task edit shop t3 --waits-for none",
             "task assign shop t1 *",
+            "hold shop --limit 500",
             "memory shop backend style tabs",
             "scratchpad shop plan --delete",
             "people shop --add max --role reviews",

@@ -53,8 +53,9 @@ pub(crate) struct SetupArgs {
 // description of those commands.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Target {
-    /// Editor to use: claude-code, cursor, cline, vscode, windsurf, windsurf-legacy, codex, gemini or claude-desktop
-    /// [default: $CONCLAVE_EDITOR, else the editor last used in the workspace, else the first installed editor]
+    /// Editor to use: claude-code, cursor, cline, vscode, windsurf, windsurf-legacy, codex, gemini, opencode or
+    /// claude-desktop [default: $CONCLAVE_EDITOR, else the editor last used in the workspace, else the first installed
+    /// editor]
     #[arg(long, value_parser = editors::parse)]
     pub editor: Option<&'static Editor>,
     /// Folder of the workspace, for an agent that works on existing code [default: ~/conclave/MESH-AGENT]
@@ -72,7 +73,7 @@ pub(crate) struct Options {
     #[arg(long)]
     pub http: bool,
     /// Let the editor call all tools except meshcode_take_over and meshcode_remove_agent without asking (Claude Code,
-    /// Cline, Codex, Gemini CLI)
+    /// Cline, Codex, Gemini CLI); the program cline then approves every tool, also the shell
     #[arg(long)]
     pub approve: bool,
     /// Add a hook that keeps the agent from ending its turn while it has unread messages (Claude Code)
@@ -230,8 +231,8 @@ fn notes(request: &Request) -> Vec<String> {
     let mut notes: Vec<String> = editor.advice.map(str::to_owned).into_iter().collect();
     if editor.has_machine_wide_config_file() {
         notes.push(format!(
-            "Warning: every window of {title} reads this file. Only one window can be the agent; \
-             the others can only call meshcode_whoami and meshcode_take_over."
+            "Warning: {} reads this file, and can act as any agent in it that is not live elsewhere.",
+            editor.windows_that_share_the_file()
         ));
     }
     if options.approve && editor.approval.is_none() {
@@ -242,7 +243,7 @@ fn notes(request: &Request) -> Vec<String> {
     }
     if options.http {
         notes.push(format!("{title} can take the key from {KEY_VARIABLE}, which `run` sets for the editor."));
-    } else if editor.first_prompt.is_none() && Machine::has_variable(KEY_VARIABLE) {
+    } else if !editor.runs_only_in_terminal() && Machine::has_variable(KEY_VARIABLE) {
         notes.push(format!(
             "Your key is in {KEY_VARIABLE}, and not every editor passes that variable on to its servers. \
              If {title} finds no key, use `login` or --http."

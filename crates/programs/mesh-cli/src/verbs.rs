@@ -2,6 +2,7 @@
 
 pub(crate) mod board;
 pub(crate) mod files;
+pub(crate) mod hold;
 pub(crate) mod invites;
 pub(crate) mod join;
 pub(crate) mod members;

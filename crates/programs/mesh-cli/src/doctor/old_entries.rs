@@ -56,11 +56,10 @@ pub(super) fn find(machine: &Machine, journal: &Journal) -> Vec<OldEntry> {
 }
 
 fn belongs_to_withdrawn_package(name: &str, entry: &Value) -> bool {
-    let arguments = entry["args"].as_array().into_iter().flatten();
-    let words: Vec<&str> = arguments.chain([&entry["command"]]).filter_map(Value::as_str).collect();
+    let words = entry::command_words(entry);
     // Only the command counts as a match if it is a path that ends in the old package's name. An argument with such a
     // path does not count, because an unrelated MCP server may be given a folder named `meshcode`.
-    let program = entry["command"].as_str().and_then(|command| Path::new(command).file_name()?.to_str());
+    let program = words.first().copied().and_then(|command| Path::new(command).file_name()?.to_str());
     let is_bridge = words.contains(&"serve") && words.contains(&"--hold");
     !is_bridge && words.into_iter().chain(program).chain([name]).any(|word| word.starts_with(PACKAGE))
 }

@@ -105,12 +105,33 @@ pub(crate) fn read(machine: &Machine, editor: &Editor, folder: &Path, slot: &Slo
 /// Returns the `hold` setting of an editor's MCP server entry, if it has one: the maximum duration of a `wait` call, in
 /// seconds.
 pub(crate) fn hold_seconds(editor: &Editor, entry: &Value) -> Option<u64> {
-    if let Some(url) = editor.http.as_ref().and_then(|http| entry[http.url_key].as_str()) {
-        let mut pairs = form_urlencoded::parse(url.split_once('?')?.1.as_bytes());
-        return pairs.find(|(name, _)| name == "hold")?.1.parse().ok();
+    if let Some(hold) = url_parameter(editor, entry, "hold") {
+        return hold.parse().ok();
     }
-    let words: Vec<&str> = entry["args"].as_array()?.iter().filter_map(Value::as_str).collect();
-    words.iter().flat_map(|word| word.split('=')).skip_while(|word| *word != "--hold").nth(1)?.parse().ok()
+    let words = command_words(entry).into_iter().flat_map(|word| word.split('='));
+    words.skip_while(|word| *word != "--hold").nth(1)?.parse().ok()
+}
+
+/// Returns the agent to which an entry connects, or `None` for the entry of another MCP server.
+pub(crate) fn agent_of(editor: &Editor, entry: &Value) -> Option<Slot> {
+    if let Some(mesh) = url_parameter(editor, entry, "mesh") {
+        return Slot::new(&mesh, &url_parameter(editor, entry, "agent")?).ok();
+    }
+    let words = command_words(entry);
+    let is_bridge = words.iter().any(|word| word.starts_with("--hold") || word.contains("conclave"));
+    words.into_iter().skip_while(|word| *word != "serve").find_map(|word| word.parse().ok()).filter(|_| is_bridge)
+}
+
+/// Returns the program that an entry starts, followed by its arguments.
+pub(crate) fn command_words(entry: &Value) -> Vec<&str> {
+    let parts = [&entry["command"], &entry["args"]];
+    let values = parts.into_iter().flat_map(|part| part.as_array().map_or(std::slice::from_ref(part), Vec::as_slice));
+    values.filter_map(Value::as_str).collect()
+}
+
+fn url_parameter(editor: &Editor, entry: &Value, name: &str) -> Option<String> {
+    let (_, query) = entry[editor.http.as_ref()?.url_key].as_str()?.split_once('?')?;
+    Some(form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == name)?.1.into_owned())
 }
 
 /// True if an entry lacks settings that the editor needs, as an entry from an earlier version does.
@@ -184,10 +205,10 @@ fn http_mcp_server_entry(program: &Program, request: &Request) -> Result<Value> 
         Credential::HelperCommand => {
             json!({"headersHelper": shell_command(program, &["headers", &slot.to_string(), "--address", address])?})
         }
-        Credential::HeaderWithVariable(prefix) => json!({"headers": {
-            "Authorization": format!("Bearer ${{{prefix}{KEY_VARIABLE}}}"),
+        Credential::HeaderWithVariable(opening) => json!({"headers": {
+            "Authorization": format!("Bearer {opening}{KEY_VARIABLE}}}"),
             // The fixed start keeps the header valid if the editor was started without `run`.
-            "Conclave-Window": format!("run-${{{prefix}{WINDOW_VARIABLE}}}"),
+            "Conclave-Window": format!("run-{opening}{WINDOW_VARIABLE}}}"),
         }}),
         Credential::VariableName => {
             json!({"bearer_token_env_var": KEY_VARIABLE, "env_http_headers": {"Conclave-Window": WINDOW_VARIABLE}})

@@ -51,6 +51,15 @@ fn follow(path: &Path, links_left: usize) -> Option<PathBuf> {
     }
 }
 
+/// Replaces a file with one that only this user can read.
+pub(crate) fn write_private(path: &Path, text: &str) -> Result<()> {
+    #[cfg(unix)]
+    let permissions = Some(std::os::unix::fs::PermissionsExt::from_mode(0o600));
+    #[cfg(not(unix))]
+    let permissions = None;
+    write(path, Some(text), permissions.as_ref())
+}
+
 /// Replaces a file in one step, or deletes it if `text` is `None`. `path` must not be a symbolic link.
 pub(super) fn write(path: &Path, text: Option<&str>, permissions: Option<&Permissions>) -> Result<()> {
     let Some(text) = text else { return Ok(fs::remove_file(path)?) };

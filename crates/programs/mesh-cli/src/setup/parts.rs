@@ -9,7 +9,7 @@ use serde_json::json;
 use super::journal::{EditorSetupRecord, Owner, Part, WorkspaceRecord};
 use super::{Edit, FileEdits, Format, Plan, Request};
 use crate::Program;
-use crate::editors::{Editor, entry};
+use crate::editors::{Editor, cline, entry};
 use crate::slot::Slot;
 use crate::workspace::{self, Machine, Workspace, sharing};
 
@@ -37,8 +37,8 @@ pub(crate) fn install(machine: &Machine, program: &Program, request: &Request) -
     }
     if occupant != *slot {
         bail!(
-            "{} is the workspace of {occupant}, and only Claude Code, Codex and Gemini CLI can share one, without \
-             --http and at one gateway; name another folder with --dir, or first run `{} --remove`",
+            "{} is the workspace of {occupant}, and only Claude Code, Codex, Gemini CLI and opencode can share one, \
+             without --http and at one gateway; name another folder with --dir, or first run `{} --remove`",
             folder.display(),
             super::command_line(program, &occupant, folder),
         );
@@ -124,6 +124,9 @@ pub(super) fn uninstall(machine: &Machine, folder: &Path, editor: Option<&Editor
     let mut plan = Plan::new(machine)?;
     let Some(mut record) = take_workspace_record(&mut plan, folder) else { return Ok(plan) };
     record.editors.retain(|other| editor.is_some_and(|editor| other.name != editor.name));
+    if record.editor("cline").is_none() {
+        plan.delete_generated(&cline::copy_path(machine, &record.slot()?))?;
+    }
     let mut owners = Vec::new();
     for (owner, _) in plan.journal.files.values().flat_map(|file| file.edits.iter().rev()) {
         let is_needed = match &owner.part {

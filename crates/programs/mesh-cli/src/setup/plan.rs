@@ -85,6 +85,11 @@ impl Plan {
         Ok(())
     }
 
+    /// Adds the deletion of a file that `run` has generated, if it exists.
+    pub(super) fn delete_generated(&mut self, path: &Path) -> Result<()> {
+        self.stage(path, None, None, Step::DeleteCopy)
+    }
+
     /// Returns the changes to the user's files as a unified diff, which is empty if there are none.
     pub(crate) fn diff(&self) -> String {
         let diff = |(path, change): (&PathBuf, &Change)| {

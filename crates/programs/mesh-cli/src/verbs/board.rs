@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::Value;
 
 use super::team::Team;
-use super::{Output, OutputArgs, POLL_INTERVAL, elements, get_when_available, print, tasks};
+use super::{Output, OutputArgs, POLL_INTERVAL, elements, get_when_available, hold, print, tasks};
 use crate::api::Api;
 use crate::command;
 use crate::slot::parse_meshwork_name;
@@ -65,8 +65,9 @@ fn render(board: &Value) -> String {
     let unread = board["unread"].as_u64().filter(|unread| is_person && *unread > 0);
     let sections = [
         Some(format!("Meshwork {}", print::cell(&board["meshwork"]))),
+        hold::describe(&print::cell(&board["meshwork"]), board),
         section("agents", &["name", "status", "client", "seen", "role", "doing"]).or(Some("No agents.".to_owned())),
-        section("tasks", &tasks::COLUMNS).or(Some("No open tasks.".to_owned())),
+        section("tasks", &tasks::columns(elements(&board["tasks"]))).or(Some("No open tasks.".to_owned())),
         board["more"].as_u64().map(|more| format!("Rows left out: {more}. `{} tasks` lists all tasks.", command())),
         unread.map(|unread| format!("Unread messages for you: {unread}. `{} inbox` shows them.", command())),
         section("links", &["meshwork", "state"]).map(|links| format!("Links\n{links}")),

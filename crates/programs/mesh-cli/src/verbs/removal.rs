@@ -1,11 +1,15 @@
-//! Implements `remove-agent`, `unlink` and `delete`.
+//! Implements `remove-agent`, `unlink`, `delete` and `restore`.
+
+use std::io::IsTerminal;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use serde_json::json;
 
-use super::print;
 use super::team::Team;
+use super::{client_with_account_key, print};
 use crate::command;
+use crate::editors::entry::quote_and_join_shell_words;
 use crate::setup::console::ask;
 use crate::slot::{parse_agent, parse_meshwork_name};
 
@@ -38,6 +42,15 @@ pub(crate) struct LinkArgs {
     other: String,
 }
 
+#[derive(Args)]
+pub(crate) struct RestoreArgs {
+    /// Name of the meshwork (team of agents)
+    #[arg(value_parser = parse_meshwork_name)]
+    mesh: String,
+    /// Id of the entry in the trash, as `delete` prints it [default: the newest]
+    trash_id: Option<String>,
+}
+
 pub(crate) async fn agent(AgentArgs { meshwork, agent }: AgentArgs, address: Option<&str>) -> Result<()> {
     let mesh = &meshwork.mesh;
     let team = meshwork.confirm(address, &format!("{mesh}/{agent} with its notes, inbox, invites and guests")).await?;
@@ -55,8 +68,20 @@ pub(crate) async fn link(LinkArgs { mesh, other }: LinkArgs, address: Option<&st
 
 pub(crate) async fn meshwork(args: MeshworkArgs, address: Option<&str>) -> Result<()> {
     let lost = format!("{} with all its agents, messages, tasks, notes, files and documents", args.mesh);
-    args.confirm(address, &lost).await?.delete("", &[]).await?;
-    print::line(&format!("Deleted {}.", args.mesh))
+    let answer = args.confirm(address, &lost).await?.delete("", &[]).await?;
+    print::line(&format!("Deleted {}.", args.mesh))?;
+    if let Some(trash_id) = answer["trash_id"].as_str().filter(|_| std::io::stderr().is_terminal()) {
+        let mut words = vec!["restore", &args.mesh, trash_id];
+        words.extend(address.into_iter().flat_map(|address| ["--address", address]));
+        print::note(&format!("to undo this: {} {}", command(), quote_and_join_shell_words(&words)));
+    }
+    Ok(())
+}
+
+pub(crate) async fn restore(RestoreArgs { mesh, trash_id }: RestoreArgs, address: Option<&str>) -> Result<()> {
+    let api = client_with_account_key(address)?;
+    api.post(&format!("/meshworks/{mesh}/restore"), json!({"trash_id": trash_id})).await?;
+    print::line(&format!("Restored {mesh}."))
 }
 
 impl MeshworkArgs {

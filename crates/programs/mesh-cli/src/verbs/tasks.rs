@@ -9,7 +9,9 @@ use super::team::Team;
 use super::{OutputArgs, print};
 use crate::slot::parse_meshwork_name;
 
-pub(super) const COLUMNS: [&str; 7] = ["id", "state", "priority", "assignee", "holder", "progress", "title"];
+const COLUMNS: [&str; 7] = ["id", "state", "priority", "assignee", "holder", "progress", "title"];
+/// A table has these columns only if one of its tasks waits.
+const WAITING_COLUMNS: [&str; 2] = ["blocked_by", "blocked_by_failed"];
 
 #[derive(Args)]
 pub(crate) struct ListArgs {
@@ -52,7 +54,7 @@ enum Action {
     },
     /// Show a task with its whole detail and report
     Show(Named),
-    /// Change a task's title, detail or priority
+    /// Change a task's title, detail or priority, or what it waits for
     Edit {
         #[command(flatten)]
         task: Named,
@@ -97,6 +99,9 @@ struct Content {
     /// From 0 (last) to 9 (first)
     #[arg(long, value_parser = value_parser!(u8).range(0..=9))]
     priority: Option<u8>,
+    /// Ids of the tasks that must be done first, such as t1,t2, or `none`
+    #[arg(long, value_name = "TASKS", value_delimiter = ',', value_parser = parse_prerequisite)]
+    waits_for: Option<Vec<String>>,
 }
 
 #[derive(Args)]
@@ -111,20 +116,29 @@ struct Reported {
 pub(crate) async fn list(args: ListArgs, address: Option<&str>) -> Result<()> {
     let team = Team::open(address, args.mesh).await?;
     let filter = [("state", args.state.as_deref().unwrap_or_default()), ("mine", if args.mine { "true" } else { "" })];
-    print::records(args.format.output, &COLUMNS, &team.list("tasks", &filter, "tasks").await?, "No such tasks.")
+    let tasks = team.list("tasks", &filter, "tasks").await?;
+    print::records(args.format.output, &columns(&tasks), &tasks, "No such tasks.")
+}
+
+pub(super) fn columns(tasks: &[Value]) -> Vec<&'static str> {
+    let waiting = WAITING_COLUMNS.into_iter().filter(|column| tasks.iter().any(|task| task.get(column).is_some()));
+    COLUMNS.into_iter().chain(waiting).collect()
 }
 
 pub(crate) async fn run(args: TaskArgs, address: Option<&str>) -> Result<()> {
     let (task, change) = match args.action {
-        Action::Add { mesh, title, assignee, content: Content { detail, priority }, format } => {
-            let body = json!({"title": title.join(" "), "assignee": assignee, "detail": detail, "priority": priority});
+        Action::Add { mesh, title, assignee, content: Content { detail, priority, waits_for }, format } => {
+            let body = json!({
+                "title": title.join(" "), "assignee": assignee, "detail": detail, "priority": priority,
+                "waits_for": waits_for,
+            });
             let answer = Team::open(address, Some(mesh)).await?.change(Method::POST, "tasks", body).await?;
             let task = &answer["task"];
             return print::either(format.output, task, &format!("Added the task {}.", print::cell(&task["id"])));
         }
         Action::Show(task) => (task, None),
-        Action::Edit { task, title, content: Content { detail, priority } } => {
-            (task, Some(json!({"title": title, "detail": detail, "priority": priority})))
+        Action::Edit { task, title, content: Content { detail, priority, waits_for } } => {
+            (task, Some(json!({"title": title, "detail": detail, "priority": priority, "waits_for": waits_for})))
         }
         Action::Assign { task, assignee } => (task, Some(json!({"assignee": assignee}))),
         Action::Cancel(Reported { task, report }) => (task, Some(json!({"state": "cancelled", "report": report}))),
@@ -146,11 +160,15 @@ fn parse_task_id(id: &str) -> Result<String> {
     Ok(format!("t{number}"))
 }
 
+fn parse_prerequisite(id: &str) -> Result<String> {
+    if id == "none" { Ok(id.to_owned()) } else { parse_task_id(id.trim()) }
+}
+
 /// Renders the fields of a task. Every line of a long text is indented, so that it cannot pose as a field.
 fn render(task: &Value) -> String {
-    let fields = COLUMNS.into_iter().chain(["by", "time", "cancelled_by"]);
+    let fields = COLUMNS.into_iter().chain(["by", "time", "cancelled_by", "waits_for"]).chain(WAITING_COLUMNS);
     let mut lines: Vec<String> =
-        fields.filter_map(|field| Some(format!("{field:<14}{}", print::cell(task.get(field)?)))).collect();
+        fields.filter_map(|field| Some(format!("{field:<13} {}", print::cell(task.get(field)?)))).collect();
     for field in ["detail", "report"] {
         if let Some(text) = task[field].as_str() {
             lines.push(field.to_owned());

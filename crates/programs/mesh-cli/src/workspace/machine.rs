@@ -6,9 +6,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
+use crate::editors::cline;
 use crate::proxy::ProxySettings;
 use crate::setup::files;
 use crate::slot::Slot;
+
+/// The list of MCP servers, within Cline's data folder.
+const CLINE_SETTINGS: &str = "settings/cline_mcp_settings.json";
 
 /// The user's folders and settings paths. Tests replace them with paths in a temporary folder.
 pub(crate) struct Machine {
@@ -41,7 +45,7 @@ impl Machine {
             current_folder: home.to_owned(),
             journal: setup_journal_path(&application_settings),
             application_settings,
-            cline_settings: home.join(".cline/data/settings/cline_mcp_settings.json"),
+            cline_settings: home.join(".cline/data").join(CLINE_SETTINGS),
             search_path: None,
             editor_variable: None,
             tls_ca: None,
@@ -59,7 +63,9 @@ impl Machine {
         }
         machine.journal =
             setup_journal_path(path("XDG_CONFIG_HOME").as_deref().unwrap_or(&machine.application_settings));
-        if let Some(file) = path("CLINE_MCP_SETTINGS_PATH") {
+        let cline_data = path("CLINE_DATA_DIR").or_else(|| Some(path("CLINE_DIR")?.join("data")));
+        let named = path(cline::ORIGINAL_SETTINGS_VARIABLE).or_else(|| path(cline::SETTINGS_VARIABLE));
+        if let Some(file) = named.or_else(|| Some(cline_data?.join(CLINE_SETTINGS))) {
             machine.cline_settings = file;
         }
         machine.tls_ca = path("CONCLAVE_TLS_CA");

@@ -24,7 +24,7 @@ pub(crate) fn running_agent(configured: Slot) -> Result<Slot> {
 /// True if the requested agent can be a companion in the workspace. That takes an editor whose process belongs to one
 /// terminal, and a bridge to the same gateway.
 pub(crate) fn is_possible(record: &WorkspaceRecord, request: &Request) -> bool {
-    request.editor.first_prompt.is_some()
+    request.editor.runs_only_in_terminal()
         && !request.options.http
         && record.editor(request.editor.name).is_none_or(|editor| !editor.options.http)
         && record.editors.last().is_some_and(|editor| editor.address == request.address)

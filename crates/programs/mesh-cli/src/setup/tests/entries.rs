@@ -55,6 +55,25 @@ fn each_editors_config_file_gets_the_bridge_command_with_that_editors_timeouts()
 }
 
 #[test]
+fn opencode_gets_its_command_as_one_list_and_its_own_form_of_variables() {
+    let mut home = Home::new();
+    home.machine.tls_ca = Some("/etc/ca.pem".into());
+    let address = "https://127.0.0.1:7400";
+    let request = Request { address: address.to_owned(), ..home.request("opencode") };
+    home.install(&request).unwrap();
+    let mut command = vec![home.program.path.to_str().unwrap(), "mesh", "serve", "shop/backend", "--hold", "3590"];
+    command.extend(["--address", address, "--answer-bytes", "12000"]);
+    let environment = json!({"CONCLAVE_TLS_CA": "/etc/ca.pem"});
+    let expected = json!({"type": "local", "command": command, "environment": environment, "timeout": 3_600_000});
+    let file: Value = serde_json::from_str(&read(&home.project.join("opencode.json"))).unwrap();
+    assert_eq!(file["mcp"]["mesh"], expected);
+
+    let direct = home.entry(&with_options(&home, "opencode", Options { http: true, ..Options::default() })).unwrap();
+    assert_eq!(direct["type"], "remote");
+    assert_eq!(direct["headers"]["Authorization"], "Bearer {env:CONCLAVE_MESH_KEY}");
+}
+
+#[test]
 fn http_entries_contain_the_url_and_an_environment_variable_instead_of_the_key() {
     let url = |hold: u32| format!("{ADDRESS}/mcp?mesh=shop&agent=backend&hold={hold}");
     let sized = |bytes: u32| format!("{}&answer_bytes={bytes}", url(110));

@@ -89,7 +89,8 @@ fn setup_preserves_other_content_is_idempotent_and_remove_restores_the_exact_byt
         assert!(diff.lines().any(|line| line.starts_with('+') && line.contains("shop/backend")), "{case}: {diff}");
         let shows_foreign = diff.lines().any(|line| line.starts_with('-') && line.contains("foreign"));
         assert_eq!(shows_foreign, original.contains("foreign"), "{case}: {diff}");
-        assert_eq!(home.entry(request).unwrap()["command"].as_str(), home.program.path.to_str(), "{case}");
+        let entry = home.entry(request).unwrap();
+        assert_eq!(crate::editors::entry::command_words(&entry)[0], home.program.path.to_str().unwrap(), "{case}");
         assert_eq!(config_without_mesh_entry(request, &text), config_without_mesh_entry(request, original), "{case}");
         assert_eq!(text.matches("keep").count(), original.matches("keep").count(), "{case}: {text}");
         assert_eq!(text.starts_with('\u{feff}'), original.starts_with('\u{feff}'), "{case}");
