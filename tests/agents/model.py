@@ -3,6 +3,7 @@
 import json
 import uuid
 from http.server import BaseHTTPRequestHandler
+from typing import Any
 
 
 class Script:
@@ -12,6 +13,8 @@ class Script:
         # A barrier, which keeps the faster editor from finishing all tasks alone.
         self.first_claims = first_claims
         self.calls, self.errors, self.after, self.name = [], [], 0, None
+        # The names of all tools that the editor has offered through Chat Completions.
+        self.offered = set()
 
     def next_call(self, output):
         """Returns the next tool and its arguments, given the output of the last call."""
@@ -71,6 +74,21 @@ def openai_events(script, request):
     ]
 
 
+def chat_chunks(script: Script, request: dict[str, Any]) -> list[dict[str, Any]]:
+    """Answers a request of Chat Completions. Requests without the team's tools are the editor's own questions."""
+    offered = [tool["function"]["name"] for tool in request.get("tools", [])]
+    script.offered.update(offered)
+    delta, reason = {"content": "I have no team tools."}, "stop"
+    if any(name.endswith("meshcode_wait") for name in offered):
+        outputs = [message["content"] for message in request["messages"] if message["role"] == "tool"]
+        tool, arguments = script.next_call(outputs[-1:])
+        function = {"name": next(name for name in offered if name.endswith(tool)), "arguments": json.dumps(arguments)}
+        call = {"index": 0, "id": uuid.uuid4().hex, "type": "function", "function": function}
+        delta, reason = {"tool_calls": [call]}, "tool_calls"
+    choices = [{"delta": {"role": "assistant"} | delta}, {"delta": {}, "finish_reason": reason}]
+    return [{"id": "scripted", "model": request["model"], "choices": [{"index": 0} | choice]} for choice in choices]
+
+
 def gemini_answer(script, request):
     """Answers a request for `generateContent`. Requests without tools are the editor's own questions."""
     offered = [tool["name"] for group in request.get("tools", []) for tool in group.get("functionDeclarations", [])]
@@ -90,6 +108,8 @@ def handler(script):
             request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             if self.path.endswith("/responses"):
                 self.stream(openai_events(script, request))
+            elif self.path.endswith("/chat/completions"):
+                self.stream(chat_chunks(script, request))
             elif ":streamGenerateContent" in self.path:
                 self.stream([gemini_answer(script, request)])
             else:

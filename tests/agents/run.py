@@ -1,6 +1,6 @@
-"""Runs other makers' programs against a cluster: two real editors as one team, and the MCP conformance suite.
+"""Runs other makers' programs against a cluster: real editors as teams, and the MCP conformance suite.
 
-    python3 run.py CONCLAVE PACKAGES [editors | direct | conformance]...
+    python3 run.py CONCLAVE PACKAGES [editors | direct | pair | conformance]...
 
 PACKAGES is a folder in which `npm ci` has installed this folder's package.json.
 Everything runs with an empty environment, in new namespaces whose only network is loopback.
@@ -17,9 +17,15 @@ from pathlib import Path
 
 import conformance
 import editors
+import pair
 from stage import Stage
 
-PARTS = {"editors": editors.through_the_bridge, "direct": editors.over_http, "conformance": conformance.run}
+PARTS = {
+    "editors": editors.through_the_bridge,
+    "direct": editors.over_http,
+    "pair": pair.run,
+    "conformance": conformance.run,
+}
 UNSHARE = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
 INSIDE = "CONCLAVE_ENCLOSED"
 LIFETIME_SECONDS = 30 * 60

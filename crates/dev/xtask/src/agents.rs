@@ -1,4 +1,4 @@
-//! Runs the real Codex and Gemini CLI as a team, and the MCP conformance suite. `tests/agents/run.py` does the work.
+//! Runs real editors as teams, and the MCP conformance suite. `tests/agents/run.py` does the work.
 
 use std::process::{Command, ExitCode};
 

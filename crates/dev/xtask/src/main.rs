@@ -91,8 +91,8 @@ Long runs, which `test` leaves out or runs at a smaller size:
                         --repair lets a group lose its majority, and repairs it;
                         --protocol runs only Raft groups, and gives each reassignment a mishap;
                         --optimised makes a separate, faster build for a long run
-  agents [editors | direct | conformance]
-                        let the real Codex and Gemini CLI finish ten tasks, and run the MCP conformance suite
+  agents [editors | direct | pair | conformance]
+                        let Codex, Gemini CLI, Cline and opencode work in teams, and run the MCP conformance suite
   soak [--minutes N]    use every feature on the programs that ship, while roles are killed, and write a report
   kube --cluster FOLDER [--steps A,B] [--keep]
                         start Kubernetes with the scripts in FOLDER, and run the commands of docs/kubernetes.md in it

@@ -63,7 +63,7 @@ pub const MCP: Pins = Pins {
     folder: "tests/mesh",
     files: &["package.json", "package-lock.json", REQUIREMENTS],
 };
-/// Codex, Gemini CLI and the MCP conformance suite, for `cargo xtask agents`.
+/// Codex, Gemini CLI, Cline, opencode and the MCP conformance suite, for `cargo xtask agents`.
 pub const AGENTS: Pins = Pins {
     name: "agents",
     variable: "CONCLAVE_AGENTS",
