@@ -30,7 +30,25 @@ test("a tool appears, is called, and leaves with its offer", async () => {
     await look(page, "tools");
     await offer.withdraw();
     await returnToTab(page);
+    await see(panel(page), "No longer offered", "IT'S TIME");
+    await press(panel(page), "Close");
     await see(page, "No tools on offer");
+});
+
+test("a call whose provider dies keeps its dialog, and says that the outcome is unknown", async () => {
+    const dying = await (await shop.person("payer", { role: "agent" })).room("checkout");
+    const called = Promise.withResolvers();
+    await dying.tools.offer("bank", { pay: () => (called.resolve(), new Promise(() => {})) });
+    await returnToTab(page);
+    await openRow(page, "pay");
+    await press(page, "Call…");
+    await press(dialog(page), "Call");
+    await called.promise;
+    await dying.close();
+    await see(page, "Has left");
+    await see(dialog(page), "The outcome is unknown", "The tool may have run");
+    await look(page, "tools-lost");
+    await press(dialog(page), "Cancel");
 });
 
 test("an agent's log entries appear live, as text and whole", async () => {

@@ -189,6 +189,12 @@ test("backups of the command are listed by pages, one task runs at a time, and d
     await raw.verifyBackup({ name: parent });
     assert.match((await endOfTask()).error, /cannot be restored/);
     assert.match((await raw.listBackups({})).backups[1].problem, /last check failed/);
+
+    await raw.verifyBackup({ name: first.backups[0].name });
+    await endOfTask();
+    await page.goto(url());
+    await see(page, "The last backup is damaged or partial");
+    await look(page, "cluster-damaged-backup");
 });
 
 test("a new host is drained, resumed, drained again and removed", async () => {
@@ -270,4 +276,16 @@ test("the screen follows the recovery", async () => {
     await see(page, "the cluster can lose any one host");
     await go(page, url("events"));
     await see(page, `${cluster.hosts[0].address} is serving`);
+});
+
+test("a host's row and panel name the state of its disk", async () => {
+    const [host] = cluster.hosts;
+    await host.kill();
+    host.command.push("--disk-reserve-mib=100000000");
+    host.start();
+    await go(page, url("hosts"));
+    await see(rowOf(host.address), "Full");
+    await rowOf(host.address).getByRole("cell").first().click();
+    await see(page, /It is full \(\d+ MiB free/);
+    await look(page, "cluster-disk");
 });

@@ -28,6 +28,16 @@ async function signIn(account) {
     await press(page, "Continue");
 }
 
+test("a provider's server error is told in plain words", async () => {
+    const discovery = `${provider.issuer}/.well-known/**`;
+    await page.route(discovery, (route) =>
+        route.fulfill({ status: 500, headers: { "access-control-allow-origin": "*" }, body: "oops" }),
+    );
+    await page.getByRole("button", { name: "Sign in with Acme" }).click();
+    await see(page, /status 500.*Try again later/);
+    await page.unroute(discovery);
+});
+
 test("a person signs in, keeps a draft through renewals, and writes under their own name", async () => {
     // Only the clock of the page moves, so the test does not depend on the machine's speed.
     await page.clock.install();

@@ -25,6 +25,16 @@ export async function submit(page, button, fields = {}) {
     await dialog(page).waitFor({ state: "detached" });
 }
 
+/** Presses Tab until `target` has the focus. Fails if that takes more presses than a person would spend. */
+export async function tabTo(page, target, limit = 50) {
+    await target.waitFor();
+    for (let presses = 0; presses <= limit; presses++) {
+        if (await target.evaluate((element) => element.matches(":focus"))) return;
+        await page.keyboard.press("Tab");
+    }
+    throw new Error(`${limit} presses of Tab do not reach ${target}`);
+}
+
 export async function choose(page, menu, name) {
     await press(page, menu);
     await page.getByRole("menuitem", { name }).click();

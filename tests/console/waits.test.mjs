@@ -2,7 +2,7 @@
 
 import { range, reject, send } from "./queues/fill.mjs";
 import { MARKUP, assert, clipboard, gone, look, press, project, see, test, until } from "./rig.mjs";
-import { copiedCommand, dialog, field, openRow, panel, refuseBundles, submit } from "./steps.mjs";
+import { copiedCommand, dialog, field, openRow, panel, refuseBundles, submit, tabTo } from "./steps.mjs";
 
 const LAPTOP = { viewport: { width: 1280, height: 800 } };
 const DAY = { seconds: 86_400n };
@@ -140,16 +140,11 @@ test("a signal is given by keyboard alone, as text", async () => {
     const job = await parked("keys", MARKUP);
     await see(steps, MARKUP);
     const button = page.getByRole("button", { name: "Signal…" });
-    const tabTo = (target) =>
-        until(async () => {
-            await page.keyboard.press("Tab");
-            return target.evaluate((element) => element === document.activeElement);
-        });
-    await tabTo(button);
+    await tabTo(page, button);
     await page.keyboard.press("Enter");
-    await tabTo(field(dialog(page), "Value"));
+    await tabTo(page, field(dialog(page), "Value"));
     await page.keyboard.type("42");
-    await tabTo(dialog(page).getByRole("button", { name: "Give signal" }));
+    await tabTo(page, dialog(page).getByRole("button", { name: "Give signal" }));
     await page.keyboard.press("Enter");
     await see(steps, "from Ada");
     assert.deepEqual(await valueOf(job, "verdict"), ["42", "text/plain"]);
