@@ -18,13 +18,21 @@ HERE = Path(__file__).absolute().parent
 
 
 def vendor_worker_is_deployed_woken_and_stopped(cluster):
+    run_vendor(cluster, "cli", "vendor.py")
+
+
+def manual_leads_to_a_deployed_agent_of_the_newest_release(cluster):
+    run_vendor(cluster, "newest-cli", "vendor_newest.py", "--only", "manual")
+
+
+def run_vendor(cluster, environment, script, *more):
     # The vendor's program needs many seconds to start, in which it shows no sign of work.
     cluster.replace_worker(CONCLAVE_WORKER_RUN_QUIET="60s", CONCLAVE_WORKER_LEASE="15s")
     packages = Path(os.environ["CONCLAVE_MESHAGENT"])
     variables = {name: value for name, value in os.environ.items() if name in ("PATH", "TEST_ENGINE", "DOCKER_HOST") or name.startswith("CONTAINERS_")}
     variables |= {"PYTHONPATH": HERE.parent / "acceptance/meshagent-cli", "PYTHONPYCACHEPREFIX": packages / "bytecode"}
     options = ["--url", f"{ADDRESS}/meshagent", "--api-key", cluster.key, "--model-port", MODEL_PORT, "--timeout", "500"]
-    subprocess.run([packages / "cli/bin/python3", HERE / "vendor.py", *options], env=variables, cwd=cluster.folder, check=True)
+    subprocess.run([packages / environment / "bin/python3", HERE / script, *options, *more], env=variables, cwd=cluster.folder, check=True)
 
 
 def passes(scenario, cluster):
@@ -48,6 +56,7 @@ def main():
             results = list(threads.map(lambda scenario: passes(scenario, cluster), ALL))
             results.append(passes(killed_workers_leave_each_service_once_and_then_nothing, cluster))
             results.append(passes(vendor_worker_is_deployed_woken_and_stopped, cluster))
+            results.append(passes(manual_leads_to_a_deployed_agent_of_the_newest_release, cluster))
             assert all(results) and "panicked" not in cluster.log()
         except Exception:
             print(cluster.log()[-4000:])

@@ -16,14 +16,14 @@ ENGINE = dict(os.environ)
 def build_image():
     """Packs this Python, its packages and the C library, at their present paths."""
     parts = [sys.prefix, sys.base_prefix, sys.pycache_prefix, *Path("/lib").glob("ld-*"), *Path("/lib64").glob("ld-*")]
-    for name in ("c", "m", "dl", "pthread", "rt", "util", "resolv", "z"):
+    for name in ("c", "m", "dl", "pthread", "rt", "util", "resolv", "z", "gcc_s", "stdc++"):
         parts += Path("/lib").glob(f"*-linux-gnu/lib{name}.so.?")
     # The installed script names the folder in which the environment was made.
     Path("meshagent").write_text(f"#!{sys.executable}\nfrom meshagent.cli.cli import app\napp()\n")
     Path("meshagent").chmod(0o755)
     pack = ["tar", "--create", "--dereference", "--exclude", f"{sys.prefix}/lib64", "--exclude", "python3.1", "--exclude", "terminfo", "meshagent", *parts]
     with subprocess.Popen(pack, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as archive:
-        variables = ["PATH=/", "HOME=/tmp", f"PYTHONPYCACHEPREFIX={sys.pycache_prefix}", f"LD_LIBRARY_PATH={sys.base_prefix}/lib", "OTEL_SDK_DISABLED=true", "DO_NOT_TRACK=1"]
+        variables = ["PATH=/", f"PYTHONPYCACHEPREFIX={sys.pycache_prefix}", f"LD_LIBRARY_PATH={sys.base_prefix}/lib", "OTEL_SDK_DISABLED=true", "DO_NOT_TRACK=1"]
         changes = [f"--change=ENV {variable}" for variable in variables]
         subprocess.run([ENGINE["TEST_ENGINE"], "import", *changes, "-", "localhost/meshagent:1"], stdin=archive.stdout, env=ENGINE, check=True)
 

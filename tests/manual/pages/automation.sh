@@ -61,6 +61,8 @@ meshagent() {
 
 page_meshagent() {
     left_out 2 'clients/python/tests/test_docs.py runs it, and offers its tool'
+    for block in 3 4; do left_out $block 'needs the internet; tests/services/vendor_newest.py checks its package'; done
+    left_out 5 'tests/services/vendor_newest.py runs it beside an engine'
     if [[ -z $FULL ]]; then
         left_out 1 'runs only in the full form, because each command takes seconds to start'
         return
