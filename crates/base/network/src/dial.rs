@@ -14,6 +14,7 @@ use tonic::transport::{Channel, Endpoint, Error};
 use tower::util::MapResponse;
 use tower::{Service, service_fn};
 
+use crate::shared_task::OneTask;
 use crate::{Coalescing, Connection};
 
 /// A connection that is being made.
@@ -76,13 +77,14 @@ impl Network {
     }
 
     /// Like [`Network::connect_lazy`], for a connection that carries many small messages of concurrent streams. The
-    /// connection [combines](Coalescing) small writes. The TCP settings of `endpoint` are ignored.
+    /// connection [combines](Coalescing) small writes, and its streams share one task. The TCP settings of `endpoint`
+    /// are ignored.
     ///
     /// Pass the connect timeout in `connect_timeout`, and do not set one on `endpoint`. This function uses a custom
     /// connector, with which tonic does not report the endpoint's timeout as a `ConnectError`. Without that error, the
     /// caller could not tell that its request was never sent.
     pub fn connect_lazy_coalescing(&self, endpoint: &Endpoint, connect_timeout: Duration) -> Channel {
-        let endpoint = without_reset_limit(endpoint);
+        let endpoint = without_reset_limit(endpoint).executor(OneTask::default());
         match self {
             Network::System => {
                 let mut tcp = HttpConnector::new();

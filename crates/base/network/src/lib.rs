@@ -9,6 +9,7 @@ mod caller;
 mod coalescing;
 mod dial;
 mod peer;
+mod shared_task;
 mod warning_limit;
 
 pub use accepted::{Accepted, Incoming, accept_tcp};
@@ -16,6 +17,7 @@ pub use caller::{Caller, CallerCertificate};
 pub use coalescing::Coalescing;
 pub use dial::{Dial, Dialing, Network};
 pub use peer::Peer;
+pub use shared_task::{Beside, share_task, spawn_beside};
 pub use warning_limit::WarningRateLimiter;
 
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -115,7 +115,7 @@ impl GrpcTransport {
                     }
                 }
             };
-            self.tasks.spawn_on(served, &self.runtime);
+            self.tasks.spawn_on(conclave_network::share_task(served), &self.runtime);
             handle
         });
         action(handle)

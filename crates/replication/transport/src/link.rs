@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_network::Beside;
 use conclave_proto::internal::v1::{MuxMessage, PeerClock, PeerFrame, peer_service_client::PeerServiceClient};
 use conclave_raft::{Lane, PeerAddress, PeerError};
 use conclave_types::{NodeUuid, Timestamp};
@@ -217,6 +218,7 @@ impl Link {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|_| PeerError::Unreachable(format!("{address} is not host:port")))?
             .connect_timeout(options.network.connect_timeout(options.connect_timeout))
+            .executor(Beside)
             .tcp_nodelay(true)
             .http2_keep_alive_interval(options.keepalive_interval)
             .keep_alive_timeout(options.keepalive_timeout)

@@ -87,10 +87,10 @@ impl PeerService for PeerMultiplexer {
             Dispatcher::new(self.handler.clone(), lane, answers.clone(), self.tasks.clone(), self.context.clone());
         let stream = PeerStream { peer, lane, admission, context: self.context.clone(), answers };
         let (end, ended) = oneshot::channel();
-        self.tasks.spawn(async move {
+        self.tasks.spawn(conclave_network::share_task(async move {
             // The peer may have gone.
             let _ = end.send(stream.serve(inbound, pending_check, dispatcher).await);
-        });
+        }));
         let messages = responses(waiting, ended, lane, self.context.clone());
         Ok(Response::new(stream::iter([Ok(hello)]).chain(messages).boxed()))
     }

@@ -206,7 +206,7 @@ pub struct CuttableStreams;
 
 impl<F: Future + Send + 'static> hyper::rt::Executor<F> for CuttableStreams {
     fn execute(&self, stream: F) {
-        tokio::spawn(cuttable(stream));
+        tokio::spawn(conclave_network::share_task(cuttable(stream)));
     }
 }
 

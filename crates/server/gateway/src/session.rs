@@ -73,7 +73,7 @@ pub const RESUME_TOKEN_TRAILER: &str = "conclave-resume-token-bin";
 /// for that delay before reconnecting.
 pub const RECONNECT_DELAY_MS: std::ops::Range<u64> = 0..500;
 
-/// Opens a session stream for the client, and spawns a task in `Core::sessions` to serve the stream.
+/// Opens a session stream for the client, and serves it beside the future that writes to the client.
 ///
 /// The gateway sends the response headers immediately, because some clients wait for the headers before they send
 /// Hello. For server streams, in contrast, the gateway delays the headers until a host has accepted the call.
@@ -103,7 +103,7 @@ pub fn connect(
         to_client,
         _place,
     };
-    core.sessions.spawn(serve(core.clone(), authority, caller, onward, client));
+    conclave_network::spawn_beside(core.sessions.track_future(serve(core.clone(), authority, caller, onward, client)));
     wire::response(response_body)
 }
 

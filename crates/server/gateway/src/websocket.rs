@@ -50,7 +50,7 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
         Err(refused) => return refused.into_response(),
     };
     let (serving, authority) = (core.clone(), authority.clone());
-    core.sockets.spawn(conclave_network::Peer::current().scope(Footprint::current().scope(async move {
+    let served = conclave_network::Peer::current().scope(Footprint::current().scope(async move {
         let Some(socket) = socket::Socket::accept(upgrade).await else { return };
         authority.wait_for_token_verification_keys().await;
         let ctx = SocketContext { core: serving, authority, headers: head.headers };
@@ -58,7 +58,9 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
             Address::YWebsocket(asked) => y_websocket::serve(&ctx, asked, socket).await,
             Address::Hocuspocus { room } => hocuspocus::serve(Arc::new(ctx), &room, socket).await,
         }
-    })));
+    }));
+    // The editor's session joins this task.
+    core.sockets.spawn(conclave_network::share_task(served));
     answer
 }
 

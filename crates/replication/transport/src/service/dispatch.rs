@@ -125,9 +125,15 @@ impl Dispatcher {
     /// running handler.
     fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let cancelled = self.context.cancelled.clone();
-        self.tasks.spawn(async move {
+        let work = self.tasks.track_future(async move {
             cancelled.run_until_cancelled(work).await;
         });
+        // An append only passes through to its group, but other handlers may compute for long.
+        if self.lane == Lane::Data {
+            conclave_network::spawn_beside(work);
+        } else {
+            tokio::spawn(work);
+        }
     }
 }
 

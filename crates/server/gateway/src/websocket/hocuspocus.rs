@@ -237,10 +237,10 @@ impl Serving<'_> {
         let caller = admitted.caller.clone();
         let mut end = Share { messages, to_socket: self.to_socket.clone(), footprint: caller.footprint.clone() };
         let ctx = self.ctx.clone();
-        let task = self.tasks.spawn(async move {
+        let task = self.tasks.spawn(conclave_network::share_task(async move {
             let close = document::serve(&ctx, admitted, dialect.clone(), None, &mut end).await;
             (dialect, close)
-        });
+        }));
         self.names.insert(task.id(), name.to_owned());
         let said = self.unopened.remove(name).filter(|said| !said.is_empty());
         self.held = said.map(|said| (inbox.clone(), said));

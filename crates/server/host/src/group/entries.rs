@@ -81,6 +81,10 @@ impl EntryLoop {
                 }
                 proposal = self.proposals.recv() => {
                     let Some(proposal) = proposal else { break };
+                    if !under_way.is_empty() {
+                        // Nothing can be proposed yet, so let the ready callers queue their commands first.
+                        yield_now().await;
+                    }
                     if self.gather(proposal, &mut backlog).await {
                         anticipation.record_send_arrival(Instant::now());
                     }
