@@ -35,6 +35,20 @@ impl Client {
         self.download_version(name, String::new(), range).await
     }
 
+    /// Describes a file in one call, which also brings the content of an embedded file of up to `max_bytes`.
+    pub async fn get_file_with_small_content(
+        &self,
+        name: String,
+        max_bytes: u32,
+    ) -> Result<(File, Option<Bytes>), ClientError> {
+        let request = ReadFileRequest { name, length: max_bytes, only_whole: true, ..Default::default() };
+        let response = self.call_with_retries(request).await?;
+        let (file, data) = (response.file.unwrap_or_default(), response.data);
+        // Damaged content is left to a download, which reports it.
+        let is_whole = data.len() as u64 == file.size_bytes && crc32c::crc32c(&data) == file.crc32c;
+        Ok((file, is_whole.then_some(data)))
+    }
+
     /// Like [`Client::download`], for the version with this etag. Use it to continue an interrupted download.
     pub async fn download_version(
         &self,

@@ -2,10 +2,10 @@
 
 use conclave_client::{Client, ClientError, FileReader};
 use conclave_proto::v1::GetFileRequest;
-use http::header::{CONTENT_LENGTH, CONTENT_RANGE};
+use http::header::{CONTENT_LENGTH, CONTENT_RANGE, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use http_body::Frame;
-use http_body_util::StreamBody;
+use http_body_util::{Full, StreamBody};
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -16,6 +16,8 @@ use crate::Body;
 
 /// Size of the pieces of a body. A client must read one within [`IDLE_TIMEOUT`].
 const PIECE_BYTES: usize = 128 << 10;
+/// Size up to which a file comes with its description. It fits the buffer that each connection has anyway.
+const SMALL_FILE_BYTES: u32 = 16 << 10;
 
 /// Returns the response for the file `rooms/{room}/files/{path}`. It honours `Range` and the conditions on the entity
 /// tag. The edge words the errors.
@@ -27,8 +29,12 @@ pub async fn respond(
     disposition: Disposition,
 ) -> Result<Response<Body>, ClientError> {
     let name: String = name.into();
-    let request = GetFileRequest { name: name.clone(), ..Default::default() };
-    let file = client.get_file(request).await?.file.unwrap_or_default();
+    let (file, content) = if method == Method::GET && !headers.contains_key(IF_NONE_MATCH) {
+        client.get_file_with_small_content(name.clone(), SMALL_FILE_BYTES).await?
+    } else {
+        let request = GetFileRequest { name: name.clone(), ..Default::default() };
+        (client.get_file(request).await?.file.unwrap_or_default(), None)
+    };
     let size = file.size_bytes;
     let (status, range) = select(headers, &entity_tag(&file), size);
     let length = range.end - range.start;
@@ -47,7 +53,9 @@ pub async fn respond(
     if status.is_success() {
         response.headers_mut().insert(CONTENT_LENGTH, HeaderValue::from(length));
     }
-    if length > 0 && method != Method::HEAD {
+    if let Some(content) = content {
+        *response.body_mut() = Body::new(Full::new(content.slice(range.start as usize..range.end as usize)));
+    } else if length > 0 && method != Method::HEAD {
         let permit = admit(length).await?;
         let reader = continuing(client).download_version(name, file.etag, range).await?;
         *response.body_mut() = body(reader, length, permit);

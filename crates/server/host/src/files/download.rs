@@ -38,6 +38,16 @@ pub async fn read_file(
         // The client asked for a read, so it must not hear of a write with an unknown outcome.
         kept.map_err(|_| at.shard.not_leader_error())?;
     }
+    let is_whole =
+        file.content.home == Home::Embedded && request.offset == 0 && file.content.size_bytes <= length.into();
+    if request.only_whole && !is_whole {
+        let revision = view(at, &tables)?.revision.0;
+        return Ok(v1::ReadFileResponse {
+            file: Some(files::file(at.room, path, file)),
+            revision,
+            ..Default::default()
+        });
+    }
     let read = RangeRead {
         tables,
         shard_id: at.shard.id(),

@@ -70,6 +70,17 @@ async fn small_file_gets_its_hashes_and_its_old_version_stays_readable() {
 }
 
 #[tokio::test]
+async fn read_of_only_a_whole_file_describes_a_larger_one_without_content() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
+    let file = ada.call(put("a", "abc")).await.unwrap().file;
+    for (offset, length, expected) in [(0, 3, "abc"), (0, 2, ""), (1, 9, "")] {
+        let request = v1::ReadFileRequest { only_whole: true, ..read("a", "", offset, length) };
+        let response = ada.call(request).await.unwrap();
+        assert_eq!((response.data, &response.file), (Bytes::from(expected), &file));
+    }
+}
+
+#[tokio::test]
 async fn upload_continues_on_the_next_leader() {
     let (mut cluster, _) = start_cluster_with_lab_room(THREE_HOSTS).await;
     let content: Bytes = (0..PART + 100).map(|index| (index % 251) as u8).collect();
