@@ -21,21 +21,25 @@ page_agents() {
     example 1
     example 2
     # Without a terminal, `setup` cannot ask before it changes a folder.
-    example 6 --approve '--approve --yes'
-    example 7
+    example 8 --approve '--approve --yes'
+    example 9
     prints 'claude runs in .*/shop-frontend' 'codex runs in .*/src/shop'
     serve example 3
     example 4
     example 5 412 "$(conclave mesh send shop backend 'Release it?' | grep -Eo '[0-9]+' | head -1)"
-    example 9
+    example 11
     prints max
     eventually sh -c 'conclave mesh board shop | grep "Add GET /orders"'
+    example 6
+    conclave mesh tasks shop | grep 'Test GET /orders  *t1'
+    example 7
+    prints '0 of 500'
     conclave mesh logout
     invite=$(grep -Eom 1 'http[^ ]*/join/mc_inv_[^ ]*' printed)
-    example 10 conclave-mesh 'conclave mesh' https://rooms.example.org/join/mc_inv_… "$invite"
+    example 12 conclave-mesh 'conclave mesh' https://rooms.example.org/join/mc_inv_… "$invite"
     prints 'claude runs in .*reviewer'
     stop
-    example 8
+    example 10
     conclave mesh projects | grep shop
 }
 
