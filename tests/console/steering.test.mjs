@@ -24,6 +24,10 @@ test("a question that is answered out of order no longer waits", async () => {
     await see(page, "To you · 2");
     await answer("Shall I buy the domain?");
     await see(page, "To you · 1");
+    await site.go(page, "");
+    await returnToTab(page);
+    await see(page, "1 message to you in crew", "lead: May I deploy?");
+    await site.go(page, "teams/crew");
     await answer("May I deploy?");
     await gone(page, /To you · \d/);
     await until(async () => (await team.inbox()).length === 0);
