@@ -252,7 +252,7 @@ class Confinement(Cluster):
         room = new_room("networks")
         targets = "conclave.internal 10.77.0.1 10.77.0.2 10.78.0.1 10.78.0.2 11.0.0.1 11.0.0.2"
         visits = f"for host in {targets}; do ! nc -w 2 $host 9000 -e true 2>/dev/null || echo reached $host; done"
-        reached = lambda output: re.findall(r"^reached (\S+)", output, re.MULTILINE)  # noqa: E731
+        reached = lambda output: re.findall(r"^reached (\S+)", output, re.MULTILINE)
         self.assertEqual(reached(shell(room, visits)), targets.split()[3:])
         shell(room, "nc conclave.internal 7080 -e true")
         cli(f"room files put {room} - app/Dockerfile", given=f"FROM {IMAGE}\nRUN {visits}")

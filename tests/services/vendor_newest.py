@@ -7,9 +7,10 @@ import sys
 from importlib.metadata import distributions
 from pathlib import Path
 
+from vendor import build_image
+
 import commands
 from kit import bearer, check, equal, main, scenario
-from vendor import build_image
 
 MANUAL = (Path(__file__).absolute().parents[2] / "docs/meshagent.md").read_text("utf-8")
 
