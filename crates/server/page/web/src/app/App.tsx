@@ -9,6 +9,7 @@ import { Boundary } from "./Boundary";
 import { type Entry, signInSilently } from "./entry";
 import { Frame } from "./Frame";
 import { later } from "./later";
+import { OrphanedText } from "./OrphanedText";
 import { SignInPage } from "./SignIn";
 import { useTheme } from "./theme";
 
@@ -25,6 +26,7 @@ export function App({ entry }: { entry: Entry }) {
                 {entry.kind === "parc" && <Parc room={entry.room} token={entry.token} />}
                 {entry.kind === "console" && <Console token={entry.token} />}
             </Boundary>
+            <OrphanedText />
             <Toasts />
         </>
     );

@@ -29,6 +29,9 @@ export function Frame() {
     }, []);
     return (
         <div className={classes("frame", isMenuOpen && "menu-open")}>
+            <Button className="skip" onClick={() => document.querySelector<HTMLElement>(".page-body")?.focus()}>
+                Skip to the content
+            </Button>
             <header className="phone-bar">
                 <Logo />
                 <b className="grow clip">{project}</b>

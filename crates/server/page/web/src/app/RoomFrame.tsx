@@ -20,6 +20,7 @@ import {
 import { Banner, Button, Card, Empty, Menu, MenuItem, Page, Tabs } from "../ui";
 import { titleOf } from "../screens/rooms/titles";
 import { AbsentService } from "./AbsentService";
+import { AtTime, useCursorTime } from "./AtTime";
 import { Boundary } from "./Boundary";
 import { later } from "./later";
 import { roomTabs } from "./places";
@@ -58,6 +59,7 @@ const MAX_TABS = 13;
 export default function RoomFrame({ room, tab, queue }: { room: string; tab: string; queue: string }) {
     const open = useOpenRoom(room);
     const { at } = open;
+    const time = useCursorTime();
     const described = useCall(
         "getRoom",
         { name: open.parent, withSummary: true },
@@ -92,7 +94,7 @@ export default function RoomFrame({ room, tab, queue }: { room: string; tab: str
     if (tab === "" && allowed[0]?.id) return <Redirect to={paths.room(room, allowed[0].id)} />;
     const isParc = described?.annotations.parc !== undefined;
     if (isParc || tab === "actions") allowed.splice(1, 0, { id: "actions", label: "Actions" });
-    const summary = at ? undefined : described?.summary;
+    const summary = at || time ? undefined : described?.summary;
     const counts: Record<string, bigint | undefined> = {
         documents: summary?.documentCount,
         queues: summary?.queueCount,
@@ -102,7 +104,7 @@ export default function RoomFrame({ room, tab, queue }: { room: string; tab: str
         id,
         label,
         count: counts[id] || undefined,
-        to: paths.room(room, id, { at }),
+        to: paths.room(room, id, time && WITH_HISTORY.includes(id) ? { time } : { at }),
     }));
     const lesser = tabs.length > MAX_TABS ? tabs.filter(({ id }) => LESSER_TABS.includes(id)) : [];
     const shown = [...tabs.filter((one) => !lesser.includes(one)), ...lesser.filter(({ id }) => id === tab)];
@@ -110,7 +112,7 @@ export default function RoomFrame({ room, tab, queue }: { room: string; tab: str
         <Menu
             label="More tabs"
             variant="quiet"
-            style={{ alignSelf: "center", margin: "-2px -10px 0" }}
+            className="tabs-more"
             trigger={
                 <>
                     More <ChevronDown />
@@ -142,7 +144,9 @@ export default function RoomFrame({ room, tab, queue }: { room: string; tab: str
             >
                 {at !== undefined && <Past at={at} tab={tab} />}
                 {open.isConnected && <AbsentService />}
-                <Boundary key={`${tab}/${queue}`}>{queue ? <Queue queue={queue} /> : <Screen />}</Boundary>
+                <Boundary key={`${tab}/${queue}`}>
+                    {queue ? <Queue queue={queue} /> : time && tab ? <AtTime time={time} /> : <Screen />}
+                </Boundary>
             </Page>
         </RoomContext>
     );

@@ -3,12 +3,14 @@
 import { LogIn } from "lucide-react";
 import { type SyntheticEvent, useState } from "react";
 
-import { address, signIn, useRead } from "../data";
+import { UnredeemedInvite, address, signIn, useRead } from "../data";
 import type { Provider } from "../screens/access/oidc";
 import { Button, ErrorNote, Modal, TextField } from "../ui";
+import { later } from "./later";
 import { Logo } from "./Logo";
 
 const oidc = () => import("../screens/access/oidc");
+const AcceptInvite = later(() => import("./AcceptInvite"));
 
 export function SignInPage({ error }: { error: unknown }) {
     return (
@@ -34,6 +36,7 @@ export function SignInDialog({ onClose, onDone = onClose }: { onClose(): void; o
 function SignInForm({ earlierError, onDone }: { earlierError?: unknown; onDone?: () => void }) {
     const [token, setToken] = useState("");
     const [error, setError] = useState<unknown>();
+    const [declined, setDeclined] = useState<UnredeemedInvite>();
     const [isChecking, setChecking] = useState(false);
     const providers = useRead(["providers to sign in"], async () => (await oidc()).listProviders(address)).data ?? [];
     const spansProjects = providers.some(({ project }) => project !== providers[0]?.project);
@@ -45,6 +48,9 @@ function SignInForm({ earlierError, onDone }: { earlierError?: unknown; onDone?:
             .then(onDone, setError)
             .finally(() => setChecking(false));
     };
+    const refusal = error ?? earlierError;
+    if (refusal instanceof UnredeemedInvite && refusal !== declined)
+        return <AcceptInvite refusal={refusal} onBack={() => setDeclined(refusal)} onDone={onDone} />;
     return (
         <form className="sign-in" onSubmit={submit}>
             <Logo />
@@ -63,9 +69,9 @@ function SignInForm({ earlierError, onDone }: { earlierError?: unknown; onDone?:
                 autoFocus
                 value={token}
                 onChange={setToken}
-                hint="An API key, a room key or a token, but never the cluster token. Only your open tabs keep it."
+                hint="An API key, a room key, a token or an invite, but never the cluster token. Only your open tabs keep it."
             />
-            <ErrorNote error={error ?? earlierError} />
+            <ErrorNote error={refusal !== declined && refusal} />
             <Button type="submit" variant="primary" disabled={isChecking}>
                 Sign in
             </Button>

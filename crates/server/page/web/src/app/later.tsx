@@ -14,6 +14,6 @@ export function later<Props extends object>(load: () => Promise<{ default: Compo
             load().then(show, (error) => setOutcome({ error }));
         }, []);
         if (outcome?.error) throw outcome.error;
-        return Loaded ? <Loaded {...props} /> : null;
+        return Loaded ? <Loaded {...props} /> : <span hidden aria-busy />;
     };
 }

@@ -81,7 +81,12 @@ export function formatDateTime(time: Time): string {
     return toMs(time) ? `${formatDate(time)} ${formatClock(time)}` : "–";
 }
 
-/** "UTC" or "GMT+2". */
+/** "Europe/Berlin". Unlike `zoneName`, it holds for all times of the year. */
+export function browserZone(): string {
+    return Intl.DateTimeFormat().resolvedOptions().timeZone;
+}
+
+/** "UTC" or "GMT+2", for the present. */
 export function zoneName(): string {
     const parts = new Intl.DateTimeFormat("en", { timeZoneName: "short" }).formatToParts();
     return parts.find(({ type }) => type === "timeZoneName")?.value ?? "";

@@ -6,4 +6,5 @@ export * from "./queries";
 export * from "./room";
 export * from "./scopes";
 export * from "./session";
+export * from "./unsaved";
 export * from "./values";

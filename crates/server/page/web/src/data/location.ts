@@ -54,7 +54,8 @@ function decodeSegment(part: string): string {
 /** Changes parameters of the query. An empty or undefined value removes its parameter. */
 export function setParams(params: Params, { replace = false } = {}): void {
     const search = searchOf(params, location.search);
-    if (search !== location.search) navigate(location.pathname + search, { replace });
+    // A spectator's key is in the hash.
+    if (search !== location.search) navigate(location.pathname + search + location.hash, { replace });
 }
 
 /** Keeps a text in the query. Back undoes each change, except those of the filter `q` or with `replace`. */

@@ -1,10 +1,11 @@
 // The credential of this tab, and its client. Credentials stay in session storage; a new tab asks the open tabs.
 
 import { type Client, ConclaveError, type Raw, connect } from "conclave-client";
-import type { Caller } from "conclave-client/api";
+import { type Caller, CredentialKind } from "conclave-client/api";
 
 import type { Renewal } from "../screens/access/oidc";
 import { address, prefix, root } from "./prefix";
+import { withRepeats } from "./repeats";
 import { Store, readStored } from "./store";
 
 /** Time for which signing out waits for a provider. */
@@ -21,7 +22,7 @@ export type Account = Credential & { project: string };
 
 type Notice =
     | { kind: "ask" | "signOut" }
-    | { kind: "offer"; accounts: Account[] }
+    | { kind: "offer"; accounts: Account[]; era: string }
     | { kind: "renewed"; oldToken: string; account: Account };
 
 const STORAGE_KEY = `conclave.accounts${prefix}`;
@@ -30,8 +31,19 @@ const RETRY_MS = 5000;
 /** Time in which no other tab tries to renew the same token. */
 const RENEWAL_LOCK_MS = 3000;
 const VIEW_KEY = `conclave.viewAs${prefix}`;
+/**
+ * Each sign-out stores a new value for all tabs, and each tab stores the value
+ * under which it got its credentials. A tab that has missed the notice, as on another site, thus learns of it later.
+ */
+const ERA_KEY = `conclave.era${prefix}`;
+const era = () => localStorage.getItem(ERA_KEY) ?? "";
+const isOutdated = () => (sessionStorage.getItem(ERA_KEY) ?? "") !== era();
 const tabs = new BroadcastChannel(STORAGE_KEY);
-const tell = (notice: Notice) => tabs.postMessage(notice);
+const tell = (notice: Notice) => isSigningOut || tabs.postMessage(notice);
+const offer = () => tell({ kind: "offer", accounts: accounts.value, era: era() });
+
+export let isSigningOut = false;
+if (isOutdated()) beginEra();
 
 // These are set before any screen is drawn. A change of identity draws all screens anew.
 export let client: Client = connect({ address, retryForMs: RETRY_MS });
@@ -51,19 +63,33 @@ let renewing: Promise<void> | undefined;
 let renewalTimer: ReturnType<typeof setTimeout>;
 
 tabs.onmessage = ({ data }: MessageEvent<Notice>) => {
-    if (data.kind === "ask" && accounts.value.length > 0) tell({ kind: "offer", accounts: accounts.value });
-    if (data.kind === "offer" && accounts.value.length === 0) keep(data.accounts);
+    if (followSignOut()) return;
+    if (data.kind === "ask" && accounts.value.length > 0) offer();
+    if (data.kind === "offer" && data.era === era() && accounts.value.length === 0) keep(data.accounts);
     if (data.kind === "renewed") replace(data.oldToken, data.account);
     if (data.kind === "signOut" && accounts.value.length > 0) leave();
 };
+// A page that Back takes from the browser's cache runs no script anew.
+for (const type of ["pageshow", "storage", "focus"]) addEventListener(type, followSignOut);
+
+/** The refusal to sign in with an invite, which has no rights until it is exchanged for a key. */
+export class UnredeemedInvite extends Error {
+    constructor(
+        readonly invite: string,
+        readonly guest: Caller,
+    ) {
+        super("this is an invite");
+    }
+}
 
 /** Checks a credential, and makes it this tab's. */
 export async function signIn(credential: Credential): Promise<void> {
     const token = credential.token.trim();
     const found = await callerOf(token);
+    if (found.credential === CredentialKind.INVITE) throw new UnredeemedInvite(token, found);
     sessionStorage.removeItem(VIEW_KEY);
     enter({ ...credential, token, project: found.project.replace("projects/", "") }, found);
-    tell({ kind: "offer", accounts: accounts.value });
+    offer();
 }
 
 /** Signs in with a stored account. Forgets the account if the cluster refuses it. */
@@ -92,6 +118,7 @@ export function askOpenTabs(): void {
 
 /** Signs out all tabs, and revokes their tokens at the providers. */
 export function signOut(): void {
+    localStorage.setItem(ERA_KEY, `${Date.now()} ${Math.random()}`);
     tell({ kind: "signOut" });
     leave();
 }
@@ -115,6 +142,7 @@ async function callerOf(token: string): Promise<Caller> {
 }
 
 function enter(account: Account, found: Caller): void {
+    if (followSignOut()) return;
     keep([account, ...accounts.value.filter((other) => other.project !== account.project)]);
     if (signedIn.value) void client.close();
     client = connect({
@@ -122,7 +150,7 @@ function enter(account: Account, found: Caller): void {
         token: account.renewal ? currentToken : (viewedToken() ?? account.token),
         retryForMs: RETRY_MS,
     });
-    raw = client.raw;
+    raw = withRepeats(client.raw);
     caller = found;
     project = found.project.replace("projects/", "");
     refusal.set(undefined);
@@ -169,7 +197,20 @@ function keep(list: Account[]): void {
     if (first?.renewal) renewalTimer = setTimeout(() => renewed(first), first.renewal.renewAt - Date.now() + 10);
 }
 
+function beginEra(): void {
+    sessionStorage.clear();
+    sessionStorage.setItem(ERA_KEY, era());
+}
+
+/** Returns true if the tab is signing out. */
+function followSignOut(): boolean {
+    if (!isSigningOut && isOutdated()) (accounts.value.length > 0 ? leave : beginEra)();
+    return isSigningOut;
+}
+
 function leave(): void {
+    if (isSigningOut) return;
+    isSigningOut = true;
     tabs.close();
     sessionStorage.clear();
     const revocations = accounts.value.map(async ({ renewal }) => {

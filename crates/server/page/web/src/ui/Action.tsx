@@ -1,18 +1,18 @@
 // Everything that writes. An action offers its command, names a missing scope, and says what is lost.
 
 import { Lock, Terminal } from "lucide-react";
-import { type MouseEvent, type ReactNode, useContext, useEffect, useEffectEvent, useState } from "react";
+import { type ReactNode, type SyntheticEvent, useContext, useEffect, useEffectEvent, useRef, useState } from "react";
 
-import { can, noteRefusal, refresh, useAt } from "../data";
+import { author, can, orphaned, unsaved, useAt } from "../data";
 import { Store } from "../data/store";
 import { Button, type ButtonProps, CopyButton } from "./Button";
 import { Dialog } from "./Dialog";
 import { TextField } from "./Form";
-import { releaseRows } from "./heldRows";
 import { Icon } from "./Marks";
 import { InMenu } from "./Menu";
 import { ErrorNote } from "./States";
 import { describeError, toast } from "./Toast";
+import { isSecondClick, useWrite } from "./write";
 
 export interface ActionProps extends Pick<ButtonProps, "icon" | "variant" | "small" | "disabled"> {
     label: string;
@@ -35,10 +35,16 @@ export interface ActionProps extends Pick<ButtonProps, "icon" | "variant" | "sma
     iconOnly?: boolean;
     /** Runs at once, without a dialog. "Copy as command" stands beside the button, as an icon or with its text. */
     direct?: boolean | "labelled";
+    /** True if closing the dialog stops a running write, as it does an upload. Any other write goes on. */
+    isCancellable?: boolean;
     /** Called before the dialog opens, to reset its fields. */
     onOpen?: () => void;
     /** The dialog's fields or explanation. Without any, the dialog shows the command. */
     children?: ReactNode;
+    /** Stands at the dialog's end. `Change` and `Edit` show a conflict there. */
+    notice?: ReactNode;
+    /** Set by `Change` and `Edit`. The browser tests find all actions by it. */
+    writes?: "record" | "edit";
 }
 
 /** The actions on the screen, for Ctrl K. */
@@ -75,8 +81,10 @@ export function Action(props: ActionProps) {
                 icon={obstacle ? Lock : icon}
                 label={iconOnly ? label : undefined}
                 title={obstacle}
-                aria-disabled={obstacle ? true : undefined}
-                disabled={disabled || write.isRunning}
+                aria-disabled={obstacle || write.isRunning ? true : undefined}
+                aria-busy={write.isRunning}
+                data-writes={props.writes ?? (isDirect ? "direct" : "dialog")}
+                disabled={disabled}
                 onClick={(event) => isSecondClick(event) || start()}
             >
                 {!iconOnly && label}
@@ -88,23 +96,33 @@ export function Action(props: ActionProps) {
 
 /** The form of an action. It stays open, with its draft, if the change fails. */
 export function ActionDialog(props: ActionProps & { onClose(): void }) {
-    const { command, loses, confirmName = "", onClose, children } = props;
+    const { command, loses, confirmName = "", children } = props;
     const label = props.label.replace(/…$/, "");
     const obstacle = useObstacle(props.scope);
     const [typed, setTyped] = useState("");
     const [error, setError] = useState<unknown>();
-    const write = useWrite(setError);
+    const typing = useTyping(label);
+    const write = useWrite((error) =>
+        typing.isShown ? setError(error) : props.isCancellable || typing.failLate(error),
+    );
+    const isBlocked = write.isRunning || props.disabled || typed !== confirmName || Boolean(obstacle);
+    const goesOn = write.isRunning && !props.isCancellable;
+    const onClose = () => {
+        if (goesOn) toast(`“${label}” cannot be cancelled, and goes on`);
+        typing.isClosed = true;
+        props.onClose();
+    };
     const footer = (
         <>
             <span className="grow">
                 <CopyCommand command={command} />
             </span>
-            <Button onClick={() => onClose()}>Cancel</Button>
+            <Button onClick={onClose}>{goesOn ? "Leave it running" : "Cancel"}</Button>
             <Button
                 type="submit"
                 variant="primary"
                 className={loses ? "danger" : ""}
-                disabled={write.isRunning || props.disabled || typed !== confirmName || Boolean(obstacle)}
+                disabled={isBlocked}
                 onClick={(event) => isSecondClick(event) && event.preventDefault()}
             >
                 {props.submit ?? label}
@@ -112,11 +130,22 @@ export function ActionDialog(props: ActionProps & { onClose(): void }) {
         </>
     );
     const submit = async () => {
+        if (isBlocked) return;
         setError(undefined);
-        if (await write.run(props.run, props.done)) onClose();
+        typing.isSent = true;
+        if (!(await write.run(props.run, props.done))) return void (typing.isSent = false);
+        if (!typing.isClosed) props.onClose();
+        else if (!props.done && !props.isCancellable) toast(`“${label}” is done`);
     };
     return (
-        <Dialog title={props.title ?? label} wide={props.wide} footer={footer} onClose={onClose} onSubmit={submit}>
+        <Dialog
+            title={props.title ?? label}
+            wide={props.wide}
+            footer={footer}
+            onClose={onClose}
+            onSubmit={submit}
+            onInput={typing.note}
+        >
             {loses && (
                 <div className="note tone-warn">
                     <Icon tone="warn" />
@@ -131,6 +160,7 @@ export function ActionDialog(props: ActionProps & { onClose(): void }) {
                 ))}
             {confirmName && <TextField label={`Type ${confirmName} to confirm`} value={typed} onChange={setTyped} />}
             <ErrorNote error={obstacle ?? error} />
+            {props.notice}
         </Dialog>
     );
 }
@@ -154,30 +184,42 @@ export function useObstacle(scope: string | string[] = []): string | undefined {
     return missing && `Needs the scope ${missing}`;
 }
 
-/** Runs a write that has no `Action`, such as a drop on a board. `run` returns true after success. */
-export function useWrite(onError: (error: unknown) => void = (error) => toast(describeError(error), "bad")) {
-    const [isRunning, setRunning] = useState(false);
-    const run = async (write: () => unknown, done?: string): Promise<boolean> => {
-        setRunning(true);
-        try {
-            await write();
-            if (done) toast(done);
-            return true;
-        } catch (error) {
-            noteRefusal(error);
-            onError(error);
-            return false;
-        } finally {
-            setRunning(false);
-            void refresh().then(releaseRows);
-        }
-    };
-    return { run, isRunning };
-}
-
-/** A write may end between the two clicks of a double click. */
-function isSecondClick({ detail }: MouseEvent): boolean {
-    return detail > 1;
+/** Follows the typing in a dialog, so that it is not lost if the dialog vanishes with its record or its screen. */
+function useTyping(label: string) {
+    const typing = useRef({
+        texts: {} as Record<string, string>,
+        author: author(),
+        isShown: true,
+        isClosed: false,
+        isSent: false,
+        note({ target }: SyntheticEvent) {
+            const { type, labels, ariaLabel, value } = target as HTMLInputElement;
+            const name = labels?.[0]?.textContent ?? ariaLabel ?? "";
+            if (!/^(text|url)/.test(type) || /^Type .* to confirm$/.test(name)) return;
+            typing.texts[name] = value;
+            unsaved.add(typing);
+        },
+        /** Returns false if there is no text to offer. */
+        offer(reason: string): boolean {
+            const isWanted = typing.author === author() && Object.values(typing.texts).some(Boolean);
+            if (isWanted) orphaned.set([...orphaned.value, { reason, texts: typing.texts }]);
+            return isWanted;
+        },
+        failLate(error: unknown) {
+            const reason = `${label}: ${describeError(error)}`;
+            if (!typing.offer(reason)) toast(reason, "bad");
+        },
+    }).current;
+    useEffect(
+        () => () => {
+            typing.isShown = false;
+            unsaved.delete(typing);
+            if (!typing.isClosed && !typing.isSent)
+                typing.offer(`The form “${label}” has closed, because its screen or its record is gone.`);
+        },
+        [],
+    );
+    return typing;
 }
 
 function useOffer(label: string | undefined, begin: () => void): void {

@@ -83,18 +83,17 @@ interface PanelProps extends Pick<CardProps, "title" | "note" | "actions" | "foo
     onClose(): void;
     onPrevious?: () => void;
     onNext?: () => void;
-    /** Takes the focus, and returns it at the end. For a panel whose links open another one in its place. */
+    /** Takes the focus. For a panel whose links open another one in its place. */
     autoFocus?: boolean;
 }
 
-/** The side panel for one item. Esc closes it. In a narrow window it covers the page. */
+/** The side panel for one item. Esc closes it, and returns the focus. In a narrow window it covers the page. */
 export function Panel({ onClose, onPrevious, onNext, autoFocus, actions, ...card }: PanelProps) {
     useKey("Escape", onClose);
     const aside = useRef<HTMLElement>(null);
     useEffect(() => {
-        if (!autoFocus) return;
         const before = document.activeElement as HTMLElement | null;
-        aside.current?.focus({ preventScroll: true });
+        if (autoFocus) aside.current?.focus({ preventScroll: true });
         return () => {
             if (document.activeElement === document.body) before?.focus({ preventScroll: true });
         };

@@ -12,6 +12,7 @@ interface DialogProps {
     onClose(): void;
     /** Called by Enter in a field, and by a button of the type `submit`. */
     onSubmit?: () => void;
+    onInput?: (event: SyntheticEvent) => void;
     footer?: ReactNode;
     wide?: boolean;
     children?: ReactNode;
@@ -21,14 +22,14 @@ interface DialogProps {
 const contain = (event: SyntheticEvent) => event.stopPropagation();
 
 /** A dialog, which is open for as long as it is drawn. */
-export function Dialog({ title, onClose, onSubmit, footer, wide, children }: DialogProps) {
+export function Dialog({ title, onClose, onSubmit, onInput, footer, wide, children }: DialogProps) {
     const submit = (event: SyntheticEvent) => {
         event.preventDefault();
         onSubmit?.();
     };
     return (
         <Modal label={title} className={wide ? "wide" : ""} onClose={onClose}>
-            <form onSubmit={submit}>
+            <form onSubmit={submit} onInput={onInput}>
                 <header className="card-head">
                     <h2 className="grow clip">{title}</h2>
                     <Button variant="quiet" small icon={X} label="Close" onClick={() => onClose()} />

@@ -15,7 +15,7 @@ import { type MaybePages, absentService, isOutage, plural, useNextPage } from ".
 import { classes } from "./classes";
 import { Checkbox } from "./Form";
 import { releaseRows, useHeldRows } from "./heldRows";
-import { arrowKeys } from "./keys";
+import { arrowKeys, leaveRowsAtTab } from "./keys";
 import { useMedia } from "./media";
 import { ErrorNote, Failure, Loading } from "./States";
 
@@ -98,9 +98,14 @@ export function Table<Row>(props: TableProps<Row>) {
                     onClick={(event) => open(row, event)}
                     onKeyDown={(event) => event.key === "Enter" && open(row, event)}
                 >
-                    {columns.map(({ cell, align, className }, index) => (
-                        <div key={index} role="cell" className={classes(align, className)}>
-                            {cell(row)}
+                    {columns.map((column) => (
+                        // A narrower window drops columns, which must not close a dialog that another cell has opened.
+                        <div
+                            key={props.columns.indexOf(column)}
+                            role="cell"
+                            className={classes(column.align, column.className)}
+                        >
+                            {column.cell(row)}
                         </div>
                     ))}
                 </div>
@@ -114,7 +119,7 @@ export function Table<Row>(props: TableProps<Row>) {
             </>
         );
     };
-    return <Rows {...props} role="table" head={head} draw={draw} />;
+    return <Rows {...props} role="table" head={head} hasFocusableRows={Boolean(onOpen)} draw={draw} />;
 }
 
 /** Rows of any shape and height, such as a chat. */
@@ -123,7 +128,7 @@ export function List<Row>({ children, ...props }: RowsProps<Row> & { children(ro
 }
 
 type Drawing<Row> = RowsProps<Row> &
-    Pick<ComponentProps<"div">, "role"> & { head?: ReactNode; draw(row: Row): ReactNode };
+    Pick<ComponentProps<"div">, "role"> & { head?: ReactNode; hasFocusableRows?: boolean; draw(row: Row): ReactNode };
 
 function Rows<Row>(props: Drawing<Row>) {
     const { rows, read, empty } = props;
@@ -157,6 +162,7 @@ function Scroller<Row>({
     rowHeight = ROW_HEIGHT,
     role,
     head,
+    hasFocusableRows,
     draw,
 }: Drawing<Row>) {
     const scroller = useRef<HTMLDivElement>(null);
@@ -211,7 +217,12 @@ function Scroller<Row>({
                 onKeyDown={arrowKeys(".table-row[tabindex]")}
             >
                 {head}
-                <div className="rows-body" style={{ height, paddingTop: items[0]?.start }} {...handlers}>
+                <div
+                    className="rows-body"
+                    style={{ height, paddingTop: items[0]?.start }}
+                    {...handlers}
+                    onKeyDown={hasFocusableRows ? leaveRowsAtTab : undefined}
+                >
                     {items.map(({ key, index }) => (
                         <div
                             key={key}

@@ -5,9 +5,8 @@ import { type ReactNode, useEffect, useRef } from "react";
 
 import { signedIn } from "../data/session";
 import { Store, useStore } from "../data/store";
+import { reworded } from "../data/wording";
 
-/** The library ends some messages with the option or variable to check, which the console does not have. */
-const ADVICE_FOR_PROGRAMS = /[:;.] [^:;.]*CONCLAVE_(TOKEN|ADDRESS).*/;
 const SHOWN_MS = { good: 3000, bad: 9000, action: 15_000 };
 const latest = new Store<{ text: string; tone: "good" | "bad"; action?: ReactNode } | undefined>(undefined);
 // An action must not run in another project, or for another person.
@@ -20,7 +19,7 @@ export function toast(text: string, tone: "good" | "bad" = "good", action?: Reac
 
 /** Returns an error as a sentence, which names a missing scope. */
 export function describeError(error: unknown): string {
-    const message = (error instanceof Error ? error.message : String(error)).replace(ADVICE_FOR_PROGRAMS, "");
+    const message = reworded(error instanceof Error ? error.message : String(error));
     const scope = (error as { metadata?: Record<string, string> } | undefined)?.metadata?.needs;
     const sentence = message.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/\.?$/, ".");
     return scope && !message.includes(scope) ? `${sentence} It needs the scope ${scope}.` : sentence;

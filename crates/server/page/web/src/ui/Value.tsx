@@ -2,7 +2,7 @@
 
 import { diffLines } from "diff";
 import { ArrowRight, Download } from "lucide-react";
-import { type ReactNode, useEffect, useMemo, useRef, useState } from "react";
+import { type ReactNode, useEffect, useLayoutEffect, useMemo, useRef, useState } from "react";
 
 import {
     type Value,
@@ -26,6 +26,8 @@ import { Segmented, TextArea } from "./Form";
 const MAX_COLOURED_LENGTH = 32_000;
 const DIFF_TIMEOUT_MS = 300;
 const CONTEXT_LINES = 3;
+/** Distance from the end within which a view follows it. */
+const END_PIXELS = 20;
 const JSON_LITERAL = /("[^"\\]*(?:\\.[^"\\]*)*":?|[\w.+-]+)/;
 
 /** Code to copy: one text, or one for each language. */
@@ -57,14 +59,25 @@ interface ValueViewProps {
     headers?: Record<string, string>;
     /** Name of the downloaded file. */
     fileName?: string;
+    /** Starts at the end, and stays there as the value grows, unless the person scrolls away. */
+    follow?: boolean;
 }
 
 /** Shows a value as JSON, as text or in hexadecimal, with buttons to copy and to download it. */
-export function ValueView({ value, title = "Value", headers, fileName = "value" }: ValueViewProps) {
+export function ValueView({ value, title = "Value", headers, fileName = "value", follow }: ValueViewProps) {
     const { bytes, text, forms } = useMemo(() => formsOf(value), [value]);
     const views = [...Object.keys(forms), ...(headers ? ["Headers"] : [])];
     const [chosen, setChosen] = useState("");
     const view = views.includes(chosen) ? chosen : views[0]!;
+    const box = useRef<HTMLPreElement>(null);
+    const isAtEnd = useRef(true);
+    useLayoutEffect(() => {
+        if (follow && isAtEnd.current) box.current?.scrollTo(0, box.current.scrollHeight);
+    }, [follow, value, view]);
+    const notePlace = () => {
+        const { scrollTop, scrollHeight, clientHeight } = box.current!;
+        isAtEnd.current = scrollHeight - scrollTop - clientHeight < END_PIXELS;
+    };
     return (
         <Section
             title={title}
@@ -77,8 +90,8 @@ export function ValueView({ value, title = "Value", headers, fileName = "value" 
                 </div>
             ) : (
                 <div className="code-box">
-                    <pre className="code" tabIndex={0}>
-                        {inPieces(forms[view])}
+                    <pre ref={box} className="code" tabIndex={0} onScroll={follow ? notePlace : undefined}>
+                        {follow ? forms[view] : inPieces(forms[view])}
                     </pre>
                     <span className="code-tools">
                         <CopyButton text={() => text ?? String(forms[view])} />
@@ -160,7 +173,7 @@ export function Diff({ before = "", after = "" }: { before?: Value; after?: Valu
 }
 
 /** Shows the starts of an old and a new value within a line. */
-export function Change({ before, after }: { before?: Value; after?: Value }) {
+export function ValueChange({ before, after }: { before?: Value; after?: Value }) {
     return (
         <span className="inline change">
             {before !== undefined && <del className="clip">{preview(before, 60)}</del>}

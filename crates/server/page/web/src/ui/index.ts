@@ -1,6 +1,7 @@
 export * from "./Action";
 export * from "./Button";
 export * from "./Card";
+export * from "./Change";
 export * from "./Chart";
 export * from "./Dialog";
 export * from "./Form";
@@ -14,3 +15,4 @@ export * from "./Value";
 export * from "./classes";
 export * from "./heldRows";
 export * from "./media";
+export * from "./write";

@@ -22,6 +22,17 @@ export function useKey(key: string, handle: () => void): void {
     }, []);
 }
 
+/** Lets Tab leave a list from the focused row, instead of visiting each of its rows. The arrow keys do that. */
+export function leaveRowsAtTab({ key, target, currentTarget }: ReactKeyboardEvent<HTMLElement>): void {
+    if (key !== "Tab") return;
+    const others = Array.from(currentTarget.children as HTMLCollectionOf<HTMLElement>).filter(
+        (row) => !row.contains(target as Node),
+    );
+    // The browser moves the focus after this handler, and skips what is inert.
+    for (const row of others) row.inert = true;
+    setTimeout(() => others.forEach((row) => (row.inert = false)));
+}
+
 /** Returns a handler with which the arrow keys move the focus among the elements that match `selector`. */
 export function arrowKeys(selector: string, [back, forward] = ["ArrowUp", "ArrowDown"]) {
     return (event: ReactKeyboardEvent<HTMLElement>) => {

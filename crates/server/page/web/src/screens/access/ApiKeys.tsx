@@ -1,7 +1,7 @@
 // Lists, creates, rotates and revokes API keys.
 
 import { type ApiKey, ApiKeyFormat } from "conclave-client/api";
-import { Ban, Check, Clock, KeyRound, Plus, RefreshCw, ScrollText } from "lucide-react";
+import { Ban, Check, Clock, KeyRound, ListTree, Plus, RefreshCw, ScrollText } from "lucide-react";
 import { useState } from "react";
 
 import { type Read, type ResponseOf, caller, can, formatDate, paths, raw, shortName, useParam } from "../../data";
@@ -12,6 +12,7 @@ import {
     Card,
     Checkbox,
     type Column,
+    Dialog,
     Empty,
     Filter,
     Icon,
@@ -23,6 +24,7 @@ import {
     TextField,
 } from "../../ui";
 import { KeepMade } from "./KeepMade";
+import { Made } from "./Made";
 import { LIFETIMES, NO_END, lifetime, projectCli, projectName, useDraft, useIssued } from "./grants";
 
 type OnKey = (created: { key: string }) => void;
@@ -150,14 +152,24 @@ function CreateKey({ onKey }: { onKey: OnKey }) {
 function KeyMenu({ apiKey, onKey }: { apiKey: ApiKey; onKey: OnKey }) {
     const [hours, setHours] = useState("24");
     const [keepMade, setKeepMade] = useState(false);
+    const [showsMade, setShowsMade] = useState(false);
     const { name } = apiKey;
     const id = shortName(name);
     const shared = { scope: apiKey.operator ? "operator" : "project", disabled: apiKey.ended };
     return (
         <Menu label={`Actions for ${titleOf(apiKey)}`} variant="quiet" small>
-            <MenuItem icon={ScrollText} to={paths.project("audit", { q: `key-${id.slice(0, 8)}` })}>
+            <MenuItem icon={ScrollText} to={paths.project("audit", { q: `apiKeys/${id}` })}>
                 Show in Audit
             </MenuItem>
+            <MenuItem icon={ListTree} onClick={() => setShowsMade(true)}>
+                Show what it made
+            </MenuItem>
+            {showsMade && (
+                <Dialog title={`Made by ${titleOf(apiKey)}`} onClose={() => setShowsMade(false)}>
+                    <div className="muted">Revoking the key ends these too, unless you keep them.</div>
+                    <Made maker={`apiKeys/${id}`} />
+                </Dialog>
+            )}
             <Action
                 label="Rotate…"
                 icon={RefreshCw}

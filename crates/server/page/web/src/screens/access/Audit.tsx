@@ -1,9 +1,10 @@
 // Lists a project's changes and refused calls.
 
-import type { AuditEvent } from "conclave-client/api";
-import { Check, CircleHelp, ScrollText, X } from "lucide-react";
+import type { ApiKey, AuditEvent } from "conclave-client/api";
+import { Check, CircleHelp, type LucideIcon, ScrollText, X } from "lucide-react";
 
 import {
+    type Params,
     can,
     cli,
     formatClock,
@@ -11,6 +12,9 @@ import {
     formatDateTime,
     formatNumber,
     project,
+    setParams,
+    shortName,
+    useCall,
     useDebounced,
     usePages,
     useParam,
@@ -24,16 +28,21 @@ import {
     Empty,
     Facts,
     Filter,
+    Icon,
     Page,
     Panel,
     Segmented,
     Split,
     Table,
     Tabs,
+    type Tone,
     Who,
+    useMedia,
 } from "../../ui";
 import { POLLED, projectCli, projectName } from "./grants";
 
+/** The limit of `ListAuditEventsRequest.search`. */
+const MAX_TEXTS = 32;
 const KINDS = [
     { id: "", label: "All" },
     { id: "change", label: "Changes" },
@@ -47,21 +56,20 @@ const SOURCES = [
 const COLUMNS: Column<AuditEvent>[] = [
     {
         title: "Time",
-        width: 84,
+        width: "minmax(58px, 84px)",
         className: "muted",
-        wideOnly: true,
         cell: ({ time }) => (formatDate(time) === formatDate(Date.now()) ? formatClock : formatDate)(time),
     },
     {
         title: "Caller",
-        width: "minmax(70px, 160px)",
+        width: "minmax(56px, 160px)",
         cell: ({ participant, credential }) => (
             <Who name={participant || "unknown"} role={credential.startsWith("identityProviders/") ? "user" : ""} />
         ),
     },
     {
         title: "Call",
-        width: "minmax(90px, 170px)",
+        width: "minmax(70px, 170px)",
         cell: ({ method, count }) => (
             <>
                 {method} {count > 1n && <span className="muted">× {formatNumber(count)}</span>}
@@ -78,20 +86,37 @@ const COLUMNS: Column<AuditEvent>[] = [
             </>
         ),
     },
-    { title: "Result", width: 90, cell: resultOf },
 ];
+const RESULT: Column<AuditEvent> = { title: "Result", width: 90, cell: resultOf };
+/** A phone has space only for the sign. */
+const SIGN: Column<AuditEvent> = {
+    title: "",
+    width: 16,
+    cell(event) {
+        const { word, ...look } = lookOf(event);
+        return (
+            <span role="img" aria-label={word} className="inline">
+                <Icon {...look} />
+            </span>
+        );
+    },
+};
 
 export default function Audit() {
     const [kind, setKind] = useParam("kind");
     const [source, setSource] = useParam("project");
     const [filter, setFilter] = useParam("q");
     const [id, setId] = useParam("event");
+    const isPhone = useMedia("(max-width: 760px)");
     const wanted = useDebounced(filter.trim());
-    // A participant's name has no slash.
-    const field = wanted.includes("/") ? "resource" : "participant";
+    const [participant] = useParam("caller");
+    const [resource] = useParam("resource");
+    const keys = useCall("listApiKeys", { parent: projectName() }, { enabled: wanted !== "" && !source });
+    const search = textsFor(wanted, keys.data?.apiKeys ?? []);
+    const only = (params: Params) => setParams({ caller: "", resource: "", q: "", ...params });
     const read = usePages(
         "listAuditEvents",
-        { parent: source ? "projects/-" : projectName(), kind, [field]: wanted },
+        { parent: source ? "projects/-" : projectName(), kind, participant, resource, search },
         (page) => page.events,
         { ...POLLED, keep: true },
     );
@@ -107,10 +132,10 @@ export default function Audit() {
             onNext={opener(read.rows[index + 1])}
             footer={
                 <>
-                    <Button disabled={!event.participant} onClick={() => setFilter(event.participant)}>
+                    <Button disabled={!event.participant} onClick={() => only({ caller: event.participant })}>
                         Same caller
                     </Button>
-                    <Button disabled={!event.resource} onClick={() => setFilter(event.resource)}>
+                    <Button disabled={!event.resource} onClick={() => only({ resource: event.resource })}>
                         Same resource
                     </Button>
                 </>
@@ -137,7 +162,9 @@ export default function Audit() {
                     "audit",
                     source ? "--no-project" : `--project=${project}`,
                     kind !== "" && `--kind=${kind}`,
-                    wanted !== "" && `--${field}=${wanted}`,
+                    participant !== "" && `--participant=${participant}`,
+                    resource !== "" && `--resource=${resource}`,
+                    search.map((text) => `--search=${text}`),
                 )}
             />
         </>
@@ -157,19 +184,28 @@ export default function Audit() {
                 <Card
                     fill
                     tabs={<Tabs label="Kinds of event" tabs={KINDS} value={kind} onChange={setKind} />}
-                    actions={<Filter label="Caller or resource" value={filter} onChange={setFilter} />}
+                    actions={
+                        <>
+                            {(participant || resource) && (
+                                <Button icon={X} title="Show all" onClick={() => only({ q: filter })}>
+                                    <span className="clip">Only {participant || resource}</span>
+                                </Button>
+                            )}
+                            <Filter label="Caller, call, subject or key" value={filter} onChange={setFilter} />
+                        </>
+                    }
                 >
                     <Table
                         label="Audit events"
                         read={read}
                         rows={read.rows}
                         keyOf={(event) => event.id}
-                        columns={COLUMNS}
+                        columns={[...COLUMNS, isPhone ? SIGN : RESULT]}
                         selected={id}
                         onOpen={(event) => setId(event.id)}
                         empty={
-                            wanted
-                                ? "No event matches. The filter needs a whole name, such as ada or rooms/lab."
+                            wanted || participant || resource
+                                ? "No event matches."
                                 : kind
                                   ? "No such event in the last 90 days."
                                   : empty
@@ -181,20 +217,27 @@ export default function Audit() {
     );
 }
 
-function resultOf({ kind, reason }: AuditEvent) {
-    if (kind === "refusal")
-        return (
-            <Badge tone="bad" icon={X}>
-                Refused
-            </Badge>
-        );
-    return reason ? (
-        <Badge tone="warn" icon={CircleHelp}>
-            Unknown
-        </Badge>
-    ) : (
-        <Badge tone="good" icon={Check}>
-            Allowed
-        </Badge>
+/** Events name a key by its id, so this adds the ids of the keys whose name or participant is meant. */
+function textsFor(wanted: string, keys: ApiKey[]): string[] {
+    if (!wanted) return [];
+    const isMeant = ({ name, displayName }: ApiKey) =>
+        displayName.toLowerCase().includes(wanted.toLowerCase()) || wanted === `key-${shortName(name).slice(0, 8)}`;
+    // The column Subject shows a resource and then a detail.
+    const resource = /^(\S+\/\S+) /.exec(wanted)?.[1];
+    return [resource ?? wanted, ...keys.filter(isMeant).map(({ name }) => `apiKeys/${shortName(name)}`)].slice(
+        0,
+        MAX_TEXTS,
     );
+}
+
+function lookOf({ kind, reason }: AuditEvent): { word: string; tone: Tone; icon: LucideIcon } {
+    if (kind === "refusal") return { word: "Refused", tone: "bad", icon: X };
+    return reason
+        ? { word: "Unknown", tone: "warn", icon: CircleHelp }
+        : { word: "Allowed", tone: "good", icon: Check };
+}
+
+function resultOf(event: AuditEvent) {
+    const { word, ...look } = lookOf(event);
+    return <Badge {...look}>{word}</Badge>;
 }

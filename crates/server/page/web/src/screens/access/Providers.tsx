@@ -4,9 +4,9 @@ import type { IdentityProvider, IdentityRule } from "conclave-client/api";
 import { Fingerprint, LogIn, Trash2 } from "lucide-react";
 
 import { type Read, type ResponseOf, raw, shortName } from "../../data";
-import { Action, Badge, Card, Columns, Empty, Facts, Loaded, PageActions, Section } from "../../ui";
+import { Badge, Card, Change, Columns, Empty, Facts, Loaded, PageActions, Section } from "../../ui";
 import { Scopes, projectCli } from "./grants";
-import { PutProvider } from "./PutProvider";
+import { PutProvider, readProvider } from "./PutProvider";
 
 export function Providers({ read }: { read: Read<ResponseOf<"listIdentityProviders">> }) {
     const empty = (
@@ -23,7 +23,7 @@ export function Providers({ read }: { read: Read<ResponseOf<"listIdentityProvide
     return (
         <>
             <PageActions>
-                <PutProvider taken={read.data?.identityProviders.map(({ name }) => shortName(name))} />
+                <PutProvider />
             </PageActions>
             <Loaded read={read}>
                 {({ identityProviders: all }) =>
@@ -41,7 +41,7 @@ function Provider({ provider }: { provider: IdentityProvider }) {
     const id = shortName(name);
     const actions = (
         <>
-            <Action
+            <Change
                 label="Delete…"
                 icon={Trash2}
                 scope={rules.some((rule) => rule.scopes.includes("operator")) ? "operator" : "project"}
@@ -49,7 +49,9 @@ function Provider({ provider }: { provider: IdentityProvider }) {
                 done="Provider deleted"
                 loses="Its rules are lost, and all who signed in through it lose access. Only an operator can add it again."
                 command={projectCli("providers delete", id)}
-                run={() => raw.deleteIdentityProvider({ name })}
+                record={provider}
+                read={() => readProvider(id)}
+                run={({ etag }) => raw.deleteIdentityProvider({ name, etag })}
             />
             <PutProvider present={provider} />
         </>

@@ -12,8 +12,8 @@ import { ArrowUp, Pencil, Plus, Trash2, X } from "lucide-react";
 import { useState } from "react";
 
 import { address, piped, raw, shortName } from "../../data";
-import { Action, Badge, Button, Checkbox, Columns, Section, Select, TextArea, TextField } from "../../ui";
-import { ROLES, binder, linesOf, projectCli, projectName, useDraft } from "./grants";
+import { ABSENT, Badge, Button, Checkbox, Columns, Edit, Section, Select, TextArea, TextField } from "../../ui";
+import { ROLES, binder, linesOf, projectCli, projectName } from "./grants";
 
 const NEW_RULE = create(IdentityRuleSchema, { conditions: [{ claim: "groups" }], scopes: ["admin"] });
 const NEW_PROVIDER = create(IdentityProviderSchema, { participantClaim: "email", rules: [NEW_RULE] });
@@ -26,57 +26,85 @@ const RARE_FIELDS = [
     ["jwksUri", "URL of the public keys", "From the discovery document"],
 ] as const;
 
-/** `taken` lists the ids that a new provider must not replace. */
-export function PutProvider({ present, taken }: { present?: IdentityProvider; taken?: string[] }) {
-    const { draft, bind, reset } = useDraft({ ...(present ?? NEW_PROVIDER), name: shortName(present?.name ?? "") });
-    const [showsAll, setShowsAll] = useState(false);
+export async function readProvider(id: string): Promise<IdentityProvider | undefined> {
+    const { identityProviders } = await raw.listIdentityProviders({ parent: projectName() });
+    return identityProviders.find(({ name }) => shortName(name) === id);
+}
+
+function draftOf(provider: IdentityProvider = NEW_PROVIDER): IdentityProvider {
+    return { ...provider, name: shortName(provider.name), etag: "" };
+}
+
+function settingsOf(draft: IdentityProvider): IdentityProvider {
     const rules = draft.rules.map((rule) => ({ ...rule, scopes: rule.scopes.flatMap(linesOf) }));
-    const identityProvider = { ...draft, name: "", audience: draft.audience || draft.clientId, rules };
-    const command = () =>
-        piped(
-            toJsonString(IdentityProviderSchema, identityProvider, { useProtoFieldName: true }),
-            projectCli("providers put", draft.name, "--file=-"),
-        );
-    const put = () => {
-        if (taken?.includes(draft.name))
-            throw new Error(`the provider ${draft.name} exists: edit it, or choose another id`);
-        return raw.putIdentityProvider({ name: `${projectName()}/identityProviders/${draft.name}`, identityProvider });
-    };
+    return { ...draft, name: "", audience: draft.audience || draft.clientId, rules };
+}
+
+async function put(draft: IdentityProvider, etag: string): Promise<void> {
+    if (etag === ABSENT && (await readProvider(draft.name)))
+        throw new Error(`the provider ${draft.name} exists: edit it, or choose another id`);
+    const name = `${projectName()}/identityProviders/${draft.name}`;
+    await raw.putIdentityProvider({ name, identityProvider: settingsOf(draft), etag });
+}
+
+export function PutProvider({ present }: { present?: IdentityProvider }) {
+    const [showsAll, setShowsAll] = useState(false);
     return (
-        <Action
+        <Edit
             wide
             {...(present ? { label: "Edit", icon: Pencil } : { label: "Add provider", icon: Plus, variant: "primary" })}
-            submit="Save"
             scope="operator"
             done="Provider saved"
-            onOpen={reset}
-            command={command}
-            run={put}
+            record={present}
+            read={present && (() => readProvider(shortName(present.name)))}
+            draftOf={draftOf}
+            save={({ seen, draft }) => put(draft, seen?.etag ?? ABSENT)}
+            command={({ draft }) =>
+                piped(
+                    toJsonString(IdentityProviderSchema, settingsOf(draft), { useProtoFieldName: true }),
+                    projectCli("providers put", draft.name, "--file=-"),
+                )
+            }
         >
-            <Columns>
-                <TextField label="Id" required disabled={Boolean(present)} placeholder="login" {...bind("name")} />
-                <TextField label="Issuer" required placeholder="https://login.example.com" {...bind("issuer")} />
-            </Columns>
-            <Columns>
-                <TextField
-                    label="Client id"
-                    hint={`For signing in here. Redirect address: ${address}/console/callback`}
-                    {...bind("clientId")}
-                />
-                <TextField label="Name on the sign-in button" {...bind("displayName")} />
-            </Columns>
-            <Columns>
-                <TextField label="Audience" placeholder={draft.clientId} {...bind("audience")} />
-                <TextField label="Claim with the name" placeholder="sub" {...bind("participantClaim")} />
-            </Columns>
-            <Checkbox label="Show all settings" value={showsAll} onChange={setShowsAll} />
-            {showsAll &&
-                RARE_FIELDS.map(([key, label, placeholder]) => (
-                    <TextField key={key} label={label} placeholder={placeholder} {...bind(key)} />
-                ))}
-            {showsAll && <TextArea label="Public keys as JSON" mono {...bind("jwks")} />}
-            <Rules {...bind("rules")} />
-        </Action>
+            {({ draft, bind }) => (
+                <>
+                    <Columns>
+                        <TextField
+                            label="Id"
+                            required
+                            disabled={Boolean(present)}
+                            placeholder="login"
+                            {...bind("name")}
+                        />
+                        <TextField
+                            label="Issuer"
+                            required
+                            placeholder="https://login.example.com"
+                            {...bind("issuer")}
+                        />
+                    </Columns>
+                    <Columns>
+                        <TextField
+                            label="Client id"
+                            hint={`For signing in here. Redirect address: ${address}/console/callback`}
+                            {...bind("clientId")}
+                        />
+                        <TextField label="Name on the sign-in button" {...bind("displayName")} />
+                    </Columns>
+                    <Columns>
+                        <TextField label="Audience" placeholder={draft.clientId} {...bind("audience")} />
+                        <TextField label="Claim with the name" placeholder="sub" {...bind("participantClaim")} />
+                    </Columns>
+                    <Checkbox label="Show all settings" value={showsAll} onChange={setShowsAll} />
+                    {showsAll &&
+                        RARE_FIELDS.map(([key, label, placeholder]) => (
+                            <TextField key={key} label={label} placeholder={placeholder} {...bind(key)} />
+                        ))}
+                    {showsAll && <TextArea label="Public keys as JSON" mono {...bind("jwks")} />}
+                    <Rules {...bind("rules")} />
+                </>
+            )}
+        </Edit>
     );
 }
 

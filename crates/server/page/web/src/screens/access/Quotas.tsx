@@ -4,11 +4,29 @@ import type { Quota } from "conclave-client/api";
 import { Gauge, Pencil, Plus, Trash2 } from "lucide-react";
 
 import { type Read, type ResponseOf, can, cli, raw, useCall } from "../../data";
-import { Action, Card, type Column, Columns, Empty, Menu, Select, Table, TextField } from "../../ui";
+import {
+    ABSENT,
+    Card,
+    Change,
+    type Changes,
+    type Column,
+    Columns,
+    Edit,
+    Empty,
+    Menu,
+    Select,
+    Table,
+    TextField,
+} from "../../ui";
 import { projectCli, projectName, useDraft } from "./grants";
-import { type Labels, formatAmount, useLimitFields } from "./limits";
+import { type Labels, changedLimits, formatAmount, limitFields, limitFlags, limitTexts } from "./limits";
 
-const OF_PARTICIPANTS = { requestsPerSecond: "Requests per second", connections: "Connections" };
+const OF_PARTICIPANTS = {
+    requestsPerSecond: "Requests per second",
+    connections: "Connections",
+    modelTokensPerDay: "Model tokens per day",
+    modelTokensPerMonth: "Model tokens per month",
+};
 export const OF_ROOMS = { storedBytes: "Stored data", ...OF_PARTICIPANTS, containers: "Containers" };
 const OF_PROJECT = { rooms: "Rooms", ...OF_ROOMS };
 type Limit = keyof typeof OF_PROJECT;
@@ -36,16 +54,18 @@ function titleOf(subject: string): string {
 
 export function Quotas({ read }: { read: Read<ResponseOf<"listQuotas">> }) {
     const quotas = read.data?.quotas ?? [];
-    const menu = ({ subject }: Quota) => (
+    const menu = (quota: Quota, { subject } = quota) => (
         <Menu label={`Actions for ${titleOf(subject)}`} variant="quiet" small>
             <SetQuota quotas={quotas} subject={subject} />
-            <Action
+            <Change
                 label="Remove…"
                 icon={Trash2}
                 scope={scopeOf(subject)}
                 loses={`The limits of “${titleOf(subject)}” no longer apply.`}
                 command={projectCli("quota delete", flagOf(subject))}
-                run={() => raw.deleteQuota({ parent: projectName(), subject })}
+                record={quota}
+                read={() => readQuota(projectName(), subject)}
+                run={({ etag }) => raw.deleteQuota({ parent: projectName(), subject, etag })}
             />
         </Menu>
     );
@@ -80,74 +100,87 @@ export function SetQuota({ quotas, subject: given }: { quotas: Quota[]; subject?
     const choice = useDraft({ kind: "rooms", name: "" });
     const { kind, name } = choice.draft;
     const subject = given ?? (kind === "project" ? kind : `${kind}/${name || "*"}`);
-    const form = useLimitFields(
-        LIMITS[subject.split("/")[0]!]!,
-        quotas.find((quota) => quota.subject === subject),
-    );
+    const labels = LIMITS[subject.split("/")[0]!]!;
     const parent = projectName();
-    const isEmpty = () => Object.values(form.amounts()).every((amount) => amount === undefined);
-    const reset = () => [choice, form].forEach((part) => part.reset());
     return (
-        <Action
+        <Edit
             {...(given
                 ? { label: "Edit quota", icon: Pencil, small: true }
                 : { label: "Set quota", icon: Plus, variant: "primary" })}
-            submit="Save"
             scope={scopeOf(given ?? "")}
-            done="Quota saved"
-            onOpen={reset}
-            command={() =>
-                isEmpty()
-                    ? projectCli("quota delete", flagOf(subject))
-                    : projectCli("quota set", flagOf(subject), form.flags())
-            }
-            run={() =>
-                isEmpty()
-                    ? raw.deleteQuota({ parent, subject })
-                    : raw.putQuota({ parent, quota: { subject, ...form.amounts() } })
-            }
+            onOpen={choice.reset}
+            identity={subject}
+            record={quotas.find((quota) => quota.subject === subject)}
+            {...quotaForm(parent, subject, labels, (verb, flags) => projectCli(verb, flagOf(subject), flags))}
         >
-            {!given && (
-                <Columns>
-                    <Select
-                        label="Applies to"
-                        options={KINDS}
-                        hint={!can(scopeOf(subject)) && "Needs the scope operator"}
-                        {...choice.bind("kind")}
-                    />
-                    {kind !== "project" && <TextField label="Name" placeholder="Each one" {...choice.bind("name")} />}
-                </Columns>
+            {(form) => (
+                <>
+                    {!given && (
+                        <Columns>
+                            <Select
+                                label="Applies to"
+                                options={KINDS}
+                                hint={!can(scopeOf(subject)) && "Needs the scope operator"}
+                                {...choice.bind("kind")}
+                            />
+                            {kind !== "project" && (
+                                <TextField label="Name" placeholder="Each one" {...choice.bind("name")} />
+                            )}
+                        </Columns>
+                    )}
+                    {limitFields(labels, form, "No limit")}
+                </>
             )}
-            {form.fields}
-        </Action>
+        </Edit>
     );
 }
 
 /** Lets an operator see, change and clear the quota with which new projects start. */
 export function StartingQuota() {
-    const [parent, subject] = ["projects/-", "project"];
+    const parent = "projects/-";
     const read = useCall("listQuotas", { parent }, { enabled: can("operator") });
-    const present = read.data?.quotas[0];
-    const form = useLimitFields(OF_PROJECT, present);
     if (!read.data) return null;
-    const { modelTokensPerDay, modelTokensPerMonth } = present ?? {};
-    const limits = () => ({ modelTokensPerDay, modelTokensPerMonth, ...form.amounts() });
     return (
-        <Action
+        <Edit
             label="Quota of new projects"
             icon={Gauge}
-            submit="Save"
             scope="operator"
-            done="Quota saved"
-            onOpen={form.reset}
-            command={() => cli("quota", "set", "--new-projects", form.flags())}
-            run={() =>
-                Object.values(limits()).every((amount) => amount === undefined)
-                    ? raw.deleteQuota({ parent, subject })
-                    : raw.putQuota({ parent, quota: { subject, ...limits() } })
-            }
+            record={read.data.quotas[0]}
+            {...quotaForm(parent, "project", OF_PROJECT, (verb, flags) =>
+                cli(verb.split(" "), "--new-projects", flags),
+            )}
         >
-            {form.fields}
-        </Action>
+            {(form) => limitFields(OF_PROJECT, form, "No limit")}
+        </Edit>
     );
+}
+
+async function readQuota(parent: string, subject: string): Promise<Quota | undefined> {
+    return (await raw.listQuotas({ parent })).quotas.find((quota) => quota.subject === subject);
+}
+
+/** A quota without any limit is deleted. */
+function quotaForm(
+    parent: string,
+    subject: string,
+    labels: Labels<Limit>,
+    commandOf: (verb: string, flags: string[]) => string,
+) {
+    type QuotaChanges = Changes<Quota | undefined, Record<Limit, string>>;
+    const quotaOf = (changes: QuotaChanges) => {
+        const quota = { ...changes.seen, ...changedLimits(labels, changes), subject } as Quota;
+        return Object.values(quota).some((value) => typeof value === "bigint") ? quota : undefined;
+    };
+    return {
+        creates: true,
+        done: "Quota saved",
+        read: () => readQuota(parent, subject),
+        draftOf: (quota: Quota | undefined) => limitTexts(OF_PROJECT, quota),
+        command: (changes: QuotaChanges) =>
+            quotaOf(changes) ? commandOf("quota set", limitFlags(labels, changes)) : commandOf("quota delete", []),
+        save: (changes: QuotaChanges) => {
+            const [quota, etag] = [quotaOf(changes), changes.seen?.etag ?? ABSENT];
+            return quota ? raw.putQuota({ parent, quota, etag }) : raw.deleteQuota({ parent, subject, etag });
+        },
+    };
 }

@@ -15,6 +15,7 @@ import {
     Facts,
     Icon,
     PageActions,
+    Section,
     Segmented,
     Split,
     Table,
@@ -22,6 +23,7 @@ import {
     Who,
 } from "../../ui";
 import { KeepMade } from "./KeepMade";
+import { Made } from "./Made";
 import { LIFETIMES, POLLED, Scopes, ViewAs, projectCli, projectName, useDraft, useGrant, useIssued } from "./grants";
 
 interface Revocation {
@@ -55,7 +57,7 @@ const COLUMNS: Column<Revocation>[] = [
                     it expires <Ago time={expireTime} />
                 </>
             ) : (
-                "restored"
+                "you restore it"
             ),
     },
     {
@@ -258,6 +260,11 @@ function Inspect() {
                         Id: found.tokenId && <span className="mono">{found.tokenId}</span>,
                     }}
                 />
+            )}
+            {found?.tokenId && found.project === projectName() && (
+                <Section title="What it made">
+                    <Made maker={`tokens/${found.tokenId}`} />
+                </Section>
             )}
         </Card>
     );

@@ -36,6 +36,7 @@ import {
 import { POLLED, projectName } from "./grants";
 import { NEAR, Share, formatAmount, shareOf, toneOfShare } from "./limits";
 import { Quotas, SetQuota, StartingQuota, limitOf } from "./Quotas";
+import { Reached, useRefusals } from "./Reached";
 
 /** Measuring the rooms asks every shard. */
 const SELDOM = { everyMs: 30_000 };
@@ -91,6 +92,7 @@ export default function Usage() {
         usePages("listModelUsage", request, (page) => page.usages, { ...SELDOM, enabled: tab === "models" }),
     );
     const quotas = read.data?.quotas ?? [];
+    const refusals = useRefusals();
     const against = (subject: string, label: string, field: Use["field"], used?: bigint): Use => ({
         subject,
         label,
@@ -106,8 +108,14 @@ export default function Usage() {
     const today = days.rows.find(({ day }) => day === dayOf(Date.now()));
     const content = () => (
         <>
+            <Reached refusals={refusals} />
             {sizes.data && (
-                <Verdict uses={[...totals, ...rooms]} refused={today?.refusedCount} isComplete={!sizes.hasMore} />
+                <Verdict
+                    isExplained={refusals.length > 0}
+                    uses={[...totals, ...rooms]}
+                    refused={today?.refusedCount}
+                    isComplete={!sizes.hasMore}
+                />
             )}
             <Columns>
                 {totals.map((total) => (
@@ -187,7 +195,17 @@ function useAll<Row, Response>(pages: Pages<Row, Response>): Pages<Row, Response
     return pages;
 }
 
-function Verdict({ uses, refused, isComplete }: { uses: Use[]; refused?: bigint; isComplete: boolean }) {
+function Verdict({
+    uses,
+    refused,
+    isComplete,
+    isExplained,
+}: {
+    uses: Use[];
+    refused?: bigint;
+    isComplete: boolean;
+    isExplained: boolean;
+}) {
     const shareIn = ({ used = 0n, limit }: Use) => (limit === undefined ? 0 : shareOf(used, limit));
     const worst = uses.reduce((worst, use) => (shareIn(use) > shareIn(worst) ? use : worst));
     const { subject, label, field, used, limit } = worst;
@@ -205,6 +223,7 @@ function Verdict({ uses, refused, isComplete }: { uses: Use[]; refused?: bigint;
             </Banner>
         );
     }
+    if (isExplained) return null;
     if (refused)
         return (
             <Banner tone="warn" title={`Quotas have refused ${plural(refused, "request")} today.`} actions={audit} />

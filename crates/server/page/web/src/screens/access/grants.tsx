@@ -136,22 +136,23 @@ export interface Issued {
     command: string;
     /** The screen that a link with the secret opens. */
     path?: string;
+    isInvite?: boolean;
 }
 
 /** Returns the dialog that shows a new credential, and the function that opens it. */
 export function useIssued(): [ReactNode, (issued: Issued) => void] {
     const [issued, show] = useState<Issued>();
     if (!issued) return [null, show];
-    const { title, secret, command, path } = issued;
+    const { title, secret, command, path, isInvite } = issued;
     const close = () => show(undefined);
     const footer = (
         <>
             {path && (
                 <CopyButton icon={Link2} text={`${location.origin}${path}#token=${secret}`}>
-                    Copy sign-in link
+                    {isInvite ? "Copy invite link" : "Copy sign-in link"}
                 </CopyButton>
             )}
-            {path && <ViewAs token={secret} onDone={close} />}
+            {path && !isInvite && <ViewAs token={secret} onDone={close} />}
             <span className="grow" />
             <Button variant="primary" onClick={close}>
                 Done

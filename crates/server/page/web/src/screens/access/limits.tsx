@@ -1,9 +1,7 @@
 // Shows and edits numeric limits.
 
-import { useState } from "react";
-
 import { formatBytes, formatNumber } from "../../data";
-import { Meter, TextField, type Tone } from "../../ui";
+import { type Form, Meter, TextField, type Tone } from "../../ui";
 
 /** Labels by the limits' field names. A name that ends in `Bytes` is a size. */
 export type Labels<Key extends string> = Partial<Record<Key, string>>;
@@ -31,31 +29,34 @@ export function Share({ label, used, limit }: { label: string; used: bigint; lim
     );
 }
 
-/** The fields of some limits. An empty field means no limit, unless `required` is set. */
-export function useLimitFields<Key extends string>(
-    labels: Labels<Key>,
-    present: Amounts<NoInfer<Key>> = {},
-    { required = false, unset = "No limit" } = {},
-) {
-    const [edits, setEdits] = useState<Labels<Key>>({});
+/** Returns the texts of some limits, as a form's draft. */
+export function limitTexts<Key extends string>(labels: Labels<Key>, present: Amounts<NoInfer<Key>> = {}) {
     const keys = Object.keys(labels) as Key[];
-    const textOf = (key: Key) => edits[key] ?? exactText(key, present[key]);
-    const amountOf = (key: Key) => parseAmount(key, labels[key]!, textOf(key));
-    return {
-        fields: keys.map((key) => (
-            <TextField
-                key={key}
-                label={labels[key]!}
-                required={required}
-                placeholder={required ? "" : unset}
-                value={textOf(key)}
-                onChange={(text) => setEdits({ ...edits, [key]: text })}
-            />
-        )),
-        amounts: () => Object.fromEntries(keys.map((key) => [key, amountOf(key)])) as Amounts<Key>,
-        flags: () => keys.map((key) => `--${key.replace(/[A-Z]/g, "-$&").toLowerCase()}=${amountOf(key) ?? "none"}`),
-        reset: () => setEdits({}),
-    };
+    return Object.fromEntries(keys.map((key) => [key, exactText(key, present[key])])) as Record<Key, string>;
+}
+
+/** The fields of some limits. An empty field means `unset`; without that text, each is required. */
+export function limitFields<Key extends string>(
+    labels: Labels<Key>,
+    { bind }: Pick<Form<unknown, Record<NoInfer<Key>, string>>, "bind">,
+    unset?: string,
+) {
+    return (Object.keys(labels) as Key[]).map((key) => (
+        <TextField key={key} label={labels[key]!} required={!unset} placeholder={unset} {...bind(key)} />
+    ));
+}
+
+type LimitChanges<Key extends string> = { draft: Record<NoInfer<Key>, string>; changed: string[] };
+
+/** Returns only the limits that the person has changed. An emptied one is `undefined`. */
+export function changedLimits<Key extends string>(labels: Labels<Key>, { draft, changed }: LimitChanges<Key>) {
+    const keys = (Object.keys(labels) as Key[]).filter((key) => changed.includes(key));
+    return Object.fromEntries(keys.map((key) => [key, parseAmount(key, labels[key]!, draft[key])])) as Amounts<Key>;
+}
+
+export function limitFlags<Key extends string>(labels: Labels<Key>, changes: LimitChanges<Key>): string[] {
+    const amounts = Object.entries(changedLimits(labels, changes));
+    return amounts.map(([key, amount]) => `--${key.replace(/[A-Z]/g, "-$&").toLowerCase()}=${amount ?? "none"}`);
 }
 
 /** Uses the largest unit that rounds nothing. */
@@ -67,14 +68,18 @@ function exactText(key: string, amount: bigint | undefined): string {
 
 function parseAmount(key: string, label: string, text: string): bigint | undefined {
     if (!text.trim()) return undefined;
-    const [, digits, unit = "", binary] =
-        /^(\d{1,19}) *(?:([KMGTP])(I?)B)?$/.exec(
-            text
-                .trim()
-                .toUpperCase()
-                .replace(/,(?=\d{3}\b)/g, ""),
-        ) ?? [];
-    const amount = digits && BigInt(digits) * (binary ? 1024n : 1000n) ** BigInt(" KMGTP".indexOf(unit));
-    if (typeof amount === "bigint" && amount < 2n ** 64n && (isSize(key) || !unit)) return amount;
-    throw new Error(`“${label}” must be a whole number, such as ${isSize(key) ? "500 MiB or 2 GB" : "1000"}`);
+    const plain = text
+        .trim()
+        .toUpperCase()
+        .replace(/,(?=\d{3}\b)/g, "");
+    const [, whole, fraction = "", unit = "", binary] =
+        /^(\d{1,20})(?:\.(\d{1,9}))? *(?:([KMGTP])(I?)B|B)?$/.exec(plain) ?? [];
+    if (whole && (unit ? isSize(key) : !fraction)) {
+        const scale = (binary ? 1024n : 1000n) ** BigInt(" KMGTP".indexOf(unit));
+        const amount = (BigInt(whole + fraction) * scale) / 10n ** BigInt(fraction.length);
+        if (amount < 2n ** 64n) return amount;
+    }
+    throw new Error(
+        `“${label}” must be ${isSize(key) ? "a size, such as 500 MiB or 1.5 GB" : "a whole number, such as 1000"}`,
+    );
 }

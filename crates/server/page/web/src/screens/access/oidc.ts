@@ -161,6 +161,15 @@ function signedIn({ provider, server }: Issuer, tokens: oauth.TokenEndpointRespo
     return { token, renewal: { provider, server, refreshToken: tokens.refresh_token, renewAt } };
 }
 
+/** Describes a failure for which the provider gives no reason. The library has the answer as the error's cause. */
+function outageOf(failure: unknown): string | undefined {
+    const { name, cause } = failure as Error;
+    if (name === "TimeoutError") return "no answer in time. Try again.";
+    if (!(cause instanceof Response)) return undefined;
+    const remedy = cause.status >= 500 ? "Try again later." : "Check the setting issuer.";
+    return `it answered with the status ${cause.status}, and not as a sign-in provider does. ${remedy}`;
+}
+
 /** Calls the provider, and explains a failure. The cluster allows an http issuer only on loopback. */
 async function ask<T>(provider: Provider, call: (options: { signal: AbortSignal }) => Promise<T>): Promise<T> {
     const options = {
@@ -172,7 +181,8 @@ async function ask<T>(provider: Provider, call: (options: { signal: AbortSignal 
     } catch (cause) {
         const { error, error_description, message } = cause as Partial<oauth.ResponseBodyError>;
         const unreachable = `no answer. Check that it allows calls from ${location.origin}, and the setting token_origin.`;
-        const problem = cause instanceof TypeError ? unreachable : (error_description ?? error ?? message);
+        const problem =
+            cause instanceof TypeError ? unreachable : (error_description ?? error ?? outageOf(cause) ?? message);
         throw new Error(`${provider.display_name}: ${problem}`, { cause });
     }
 }

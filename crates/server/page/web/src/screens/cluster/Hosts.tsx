@@ -75,19 +75,29 @@ const LEADS: Column<ClusterHost> = {
     cell: (host) => (host.downTime ? "–" : host.leads),
 };
 
+/** A word for each `diskProblem`. The last one stands for the other lacks of space. */
+const DISK_WORDS: [RegExp, string][] = [
+    [/hangs/, "Hangs"],
+    [/slower/, "Slow"],
+    [/filling/, "Filling"],
+    [/./, "Tight"],
+];
+
 const DISK: Column<ClusterHost> = {
     title: "Disk",
     width: 100,
     wideOnly: true,
-    cell({ disk }) {
+    cell({ disk, diskProblem, refusedProjects }) {
         if (!disk?.totalBytes) return <span className="muted">unknown</span>;
         const used = 1 - Number(disk.freeBytes) / Number(disk.totalBytes);
         const isFull = disk.freeBytes < disk.reserveBytes;
-        const tone = isFull ? "bad" : used > 0.9 ? "warn" : "neutral";
+        const word = DISK_WORDS.find(([pattern]) => pattern.test(diskProblem))?.[1];
+        const trouble = isFull ? "Full" : (word ?? (refusedProjects.length > 0 ? "Filling" : undefined));
+        const tone = isFull || word === "Hangs" ? "bad" : trouble || used > 0.9 ? "warn" : "neutral";
         return (
-            <span className="inline">
+            <span className="inline" title={diskProblem && `The disk ${diskProblem}.`}>
                 <Meter label="Disk" value={used} tone={tone} width={48} />
-                {isFull ? "Full" : `${Math.round(100 * used)}%`}
+                {trouble ?? `${Math.round(100 * used)}%`}
             </span>
         );
     },
@@ -188,6 +198,8 @@ function HostPanel({ cluster, staleSince, host, onClose }: ViewProps & { host: C
         Version: host.version,
         Id: <span className="mono small">{idOf(host)}</span>,
         Disk: host.disk && `${formatBytes(host.disk.freeBytes)} of ${formatBytes(host.disk.totalBytes)} free`,
+        "Disk’s state": host.disk && (host.diskProblem ? `It ${host.diskProblem}.` : "No problem"),
+        "Refuses new data of": host.refusedProjects.join(", "),
         Reserve: host.disk && formatBytes(host.disk.reserveBytes),
     };
     return (

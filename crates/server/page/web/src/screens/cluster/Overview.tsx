@@ -2,9 +2,20 @@
 
 import { ClusterReplica_Role as Role, ClusterSeverity, type ClusterStatus, type LoadSample } from "conclave-client/api";
 import { CloudOff } from "lucide-react";
+import type { ReactNode } from "react";
 
-import { formatMinute, formatNumber, paths, toMs, zoneName } from "../../data";
-import { Ago, Banner, Card, Columns, Empty, Meter, Row, Sparkline, Stat, type Tone } from "../../ui";
+import {
+    AsideContext,
+    type Time,
+    formatMinute,
+    formatNumber,
+    paths,
+    shortName,
+    toMs,
+    useCall,
+    zoneName,
+} from "../../data";
+import { Ago, Banner, Card, Columns, Empty, Link, Meter, Row, Sparkline, Stat, type Tone } from "../../ui";
 import { Guide } from "./Guide";
 import { RemoveHost } from "./HostActions";
 import { HostsAndShards } from "./Hosts";
@@ -13,6 +24,8 @@ import { SEVERITY_TONES, type ViewProps, groupName, hostName } from "./status";
 
 const LINES = 5;
 const SPARK_POINTS = 60;
+const CHECKED_BACKUPS = 10;
+const BACKUPS_MS = 30_000;
 
 export function Overview(props: ViewProps) {
     const { cluster } = props;
@@ -72,14 +85,10 @@ function Verdict({ cluster, staleSince }: ViewProps) {
     return (
         <Banner strong tone={SEVERITY_TONES[severity]} title={<span role="status">{summary}</span>} actions={actions}>
             <div>
-                {cause}{" "}
-                {cluster.lastBackupTime ? (
-                    <>
-                        The last backup was <Ago time={cluster.lastBackupTime} />.
-                    </>
-                ) : (
-                    "No backup is on record."
-                )}
+                {cause} {/* The verdict stays current while the repository does not answer. */}
+                <AsideContext value>
+                    <LastBackup time={cluster.lastBackupTime} />
+                </AsideContext>
             </div>
             {advice && (
                 <div>
@@ -87,6 +96,35 @@ function Verdict({ cluster, staleSince }: ViewProps) {
                 </div>
             )}
         </Banner>
+    );
+}
+
+/** The hosts know when the last backup was taken, but only the list of backups knows whether it can be used. */
+function LastBackup({ time }: { time: Time }): ReactNode {
+    const read = useCall("listBackups", { pageSize: CHECKED_BACKUPS }, { everyMs: BACKUPS_MS });
+    const backups = read.data?.backups ?? [];
+    if (read.isLoading) return null;
+    if (backups[0]?.problem) {
+        const good = backups.find(({ problem }) => !problem);
+        return (
+            <>
+                <Link to={paths.cluster("backups", { backup: shortName(backups[0].name) })}>
+                    The last backup is damaged or partial.
+                </Link>{" "}
+                {good && (
+                    <>
+                        The last good one was <Ago time={good.time} />.
+                    </>
+                )}
+            </>
+        );
+    }
+    return time ? (
+        <>
+            The last backup was <Ago time={time} />.
+        </>
+    ) : (
+        "No backup is on record."
     );
 }
 

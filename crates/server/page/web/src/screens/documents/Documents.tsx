@@ -18,8 +18,8 @@ import {
     useRoom,
 } from "../../data";
 import { Action, Ago, Card, type Column, Empty, Filter, Icon, Split, Stack, Table, TextField } from "../../ui";
-import { Content } from "./Content";
 import { LiveDocument } from "./LiveDocument";
+import { PastDocuments } from "./PastDocuments";
 import { Versions } from "./Versions";
 import "./documents.css";
 
@@ -55,8 +55,9 @@ const COLUMNS: Column<Document>[] = [
 ];
 
 export default function Documents() {
-    const { parent, at } = useRoom();
+    const { at } = useRoom();
     const [path] = useParam("path");
+    if (at) return <PastDocuments at={at} />;
     if (!path) return <DocumentList selected="" />;
     return (
         <Split
@@ -68,13 +69,7 @@ export default function Documents() {
                 </Stack>
             }
         >
-            {at ? (
-                <Card fill title={path}>
-                    <Content name={`${parent}/documents/${path}`} />
-                </Card>
-            ) : (
-                <LiveDocument key={path} path={path} />
-            )}
+            <LiveDocument path={path} />
         </Split>
     );
 }

@@ -20,6 +20,7 @@ import {
 import {
     Action,
     Card,
+    CopyButton,
     Failure,
     Icon,
     Loading,
@@ -39,9 +40,14 @@ import { Editor, useEditors } from "./Editor";
 const NAME_KEY = "conclave.name";
 const MAX_SHOWN_EDITORS = 4;
 
+/** A renaming keeps the draft, and with it the editor and its cursor. */
 export function LiveDocument({ path }: { path: string }) {
-    const { parent } = useRoom();
     const draft = useDraft(path);
+    return <OpenDocument key={draft.doc.guid} draft={draft} path={path} />;
+}
+
+function OpenDocument({ draft, path }: { draft: Draft; path: string }) {
+    const { parent } = useRoom();
     const status = useStore(draft.status);
     const { shared, error } = status;
     const [ownName, setOwnName] = useState(sessionStorage.getItem(NAME_KEY) ?? "");
@@ -94,6 +100,11 @@ export function LiveDocument({ path }: { path: string }) {
                     <Saving {...status} />
                 )}
             </span>
+            {Boolean(error) && (
+                <CopyButton small text={() => draft.doc.getText(view).toString()}>
+                    Copy text
+                </CopyButton>
+            )}
             <TextField
                 bare
                 label="Name at your cursor"
@@ -120,26 +131,21 @@ export function LiveDocument({ path }: { path: string }) {
 }
 
 function useDraft(path: string): Draft {
-    const { session } = useRoom();
+    const { room, session } = useRoom();
     const mayWrite = can(`sync=${path}`);
     // A copy that joins a new session is pushed, which a reader may not do.
-    const draft = useMemo(() => new Draft(), [mayWrite || session]);
+    const draft = useMemo(() => Draft.at(room, path, mayWrite), [path, mayWrite || session]);
     const create = useParam("create")[0] !== "" && mayWrite;
-    useEffect(() => {
-        const left = new AbortController();
-        const { signal } = left;
-        if (session) void draft.sync(session, path, { create, signal });
-        addEventListener("beforeunload", (event) => draft.status.value.hasUnsaved && event.preventDefault(), {
-            signal,
-        });
-        return () => left.abort();
-    }, [session, draft]);
+    useEffect(() => draft.show(), [draft]);
+    useEffect(() => session && draft.connect(session, create), [session, draft]);
     useRoomEvents((events) => {
         // Without this scope, the events include old renamings.
         if (!can("rooms.read") && (draft.status.value.shared?.path ?? path) === path) return;
         for (const { kind } of events) {
-            if (kind.case === "documentChange" && kind.value.document === path && kind.value.newDocument)
-                setParams({ path: kind.value.newDocument }, { replace: true });
+            if (kind.case !== "documentChange" || kind.value.document !== draft.path || !kind.value.newDocument)
+                continue;
+            draft.follow(kind.value.newDocument);
+            setParams({ path: draft.path }, { replace: true });
         }
     });
     return draft;
@@ -149,7 +155,6 @@ function useDraft(path: string): Draft {
 function useViews({ doc }: Draft): string[] {
     const [rootCount, setRootCount] = useState(0);
     useEffect(() => {
-        setRootCount(0);
         const count = doc.on("update", () =>
             setRootCount([...doc.share.values()].filter((type) => type._start || type._map.size).length),
         );
@@ -166,7 +171,7 @@ function Saving({ error, hasUnsaved, revision }: DraftStatus) {
         return (
             <>
                 <Icon tone="bad" />
-                This document was deleted.
+                This document was deleted.{hasUnsaved && " Your last edits were not saved."}
             </>
         );
     if (error)
@@ -195,6 +200,11 @@ function DocumentMenu({ path }: { path: string }) {
     const { room, parent } = useRoom();
     const [newPath, setNewPath] = useState(path);
     const name = `${parent}/documents/${path}`;
+    // The document is the first of those that begin with its path.
+    const read = async () => {
+        const [first] = (await raw.listDocuments({ parent, prefix: path, pageSize: 1 })).documents;
+        return first?.name === name ? first : undefined;
+    };
     return (
         <Menu small variant="quiet" label="Document actions">
             <Action
@@ -202,6 +212,7 @@ function DocumentMenu({ path }: { path: string }) {
                 icon={Pencil}
                 scope={`sync=${path}`}
                 command={cli("room", "documents", "rename", operands(room, path, newPath))}
+                onOpen={() => setNewPath(path)}
                 run={() => raw.renameDocument({ name, newName: `${parent}/documents/${newPath}` })}
             >
                 <TextField required label="New path" value={newPath} onChange={setNewPath} />
@@ -212,7 +223,8 @@ function DocumentMenu({ path }: { path: string }) {
                 path={path}
                 content="with all its versions"
                 command={(flag) => cli("room", "documents", "delete", flag, operands(room, path))}
-                remove={(purge) => raw.deleteDocument({ name, purge })}
+                read={read}
+                remove={(purge, { revision }) => raw.deleteDocument({ name, ifRevision: revision, purge })}
                 onDeleted={() => setParams({ path: "", create: "" })}
             />
         </Menu>

@@ -67,13 +67,28 @@ export function Versions({ path }: { path: string }) {
                 empty="No versions yet."
             />
             {/^\d{1,19}$/.test(version) && (
-                <Comparison path={path} version={BigInt(version)} onClose={() => setVersion("")} />
+                <Comparison
+                    path={path}
+                    label={versions.rows.find((row) => String(row.version) === version)?.label}
+                    version={BigInt(version)}
+                    onClose={() => setVersion("")}
+                />
             )}
         </Card>
     );
 }
 
-function Comparison({ path, version, onClose }: { path: string; version: bigint; onClose(): void }) {
+function Comparison({
+    path,
+    label,
+    version,
+    onClose,
+}: {
+    path: string;
+    label?: string;
+    version: bigint;
+    onClose(): void;
+}) {
     const { room, parent } = useRoom();
     const name = `${parent}/documents/${path}`;
     const old = useSnapshot(name, version);
@@ -103,7 +118,12 @@ function Comparison({ path, version, onClose }: { path: string; version: bigint;
         </>
     );
     return (
-        <Dialog wide title={`Changes since version ${version}`} footer={footer} onClose={onClose}>
+        <Dialog
+            wide
+            title={`Changes since ${label ? `“${label}”` : `version ${version}`}`}
+            footer={footer}
+            onClose={onClose}
+        >
             <Loaded read={old}>
                 {(before) => (
                     <Loaded read={present}>

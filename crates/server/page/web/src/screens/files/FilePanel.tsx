@@ -1,6 +1,5 @@
 // One file. Its preview is a raster image or plain text, so nothing in a file can run.
 
-import { ConditionFailed } from "conclave-client";
 import { type File, TrashKind } from "conclave-client/api";
 import { Download, Link2, Pencil } from "lucide-react";
 import { useEffect, useState } from "react";
@@ -20,6 +19,7 @@ import {
 import {
     Action,
     Button,
+    Change,
     Code,
     Facts,
     Loaded,
@@ -49,39 +49,37 @@ export function FilePanel({ path, onClose }: { path: string; onClose(): void }) 
     const [newPath, setNewPath] = useState(path);
     const [hours, setHours] = useState("1");
     const [link, setLink] = useState("");
-    const [seenEtag, setSeenEtag] = useState<string>();
     const write = useWrite();
     const command = (verb: string[], ...more: string[]) => cli("room", "files", verb, operands(room, path, ...more));
     const save = async () => {
         const href = await session!.files.url(path, { download: true });
         Object.assign(document.createElement("a"), { href, download: "" }).click();
     };
-    const remove = async (purge: boolean) => {
-        const condition = seenEtag ? { kind: { case: "etag" as const, value: seenEtag } } : undefined;
-        return raw.deleteFile({ name, condition, purge }).catch((error: unknown) => {
-            if (!(error instanceof ConditionFailed)) throw error;
-            throw new Error("the file was replaced or deleted since you opened this dialog. Look at it again first");
-        });
-    };
+    const stored = { record: read.data?.file, read: async () => (await raw.getFile({ name })).file };
+    const asSeen = (file?: { etag: string }) => ({
+        name,
+        condition: file && { kind: { case: "etag" as const, value: file.etag } },
+    });
     const footer = session && (
         <>
             <Menu label="File actions">
-                <Action
+                <Change
                     label="Move…"
                     icon={Pencil}
                     scope={`files=${path}`}
                     command={command(["move"], newPath)}
-                    run={() => raw.moveFile({ name, newPath }).then(() => setParams({ path: newPath }))}
+                    {...stored}
+                    run={(seen) => raw.moveFile({ ...asSeen(seen), newPath }).then(() => setParams({ path: newPath }))}
                 >
                     <TextField mono required label="New path" value={newPath} onChange={setNewPath} />
-                </Action>
+                </Change>
                 <Delete
                     label="Delete…"
                     kind={TrashKind.FILE}
                     path={path}
-                    onOpen={() => setSeenEtag(read.data?.file?.etag)}
+                    {...stored}
                     command={(flag) => command(flag ? ["delete", flag] : ["delete"])}
-                    remove={remove}
+                    remove={(purge, seen) => raw.deleteFile({ ...asSeen(seen), purge })}
                     onDeleted={onClose}
                 />
             </Menu>

@@ -6,6 +6,7 @@ import { CornerLeftUp, File as FileIcon, Folder } from "lucide-react";
 import { caller, can, cli, formatBytes, operands, piped, setParams, usePages, useParam, useRoom } from "../../data";
 import { Ago, Button, Card, type Column, Empty, Filter, Icon, Split, Table } from "../../ui";
 import { FilePanel } from "./FilePanel";
+import { FolderMenu } from "./Folder";
 import { Upload } from "./Upload";
 import "./files.css";
 
@@ -63,6 +64,9 @@ export default function Files() {
                 />
             )}
             <Filter label="Start of a name" value={filter} onChange={setFilter} />
+            {folder && (
+                <FolderMenu key={folder} folder={folder} onGone={() => open({ path: folderOf(folder.slice(0, -1)) })} />
+            )}
             <Upload folder={folder} />
         </>
     );

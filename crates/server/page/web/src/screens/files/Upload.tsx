@@ -50,6 +50,7 @@ export function Upload({ folder }: { folder: string }) {
             icon={UploadIcon}
             scope="files"
             disabled={!session}
+            isCancellable
             done="Uploaded"
             onOpen={reset}
             command={commands.join(" &&\n")}

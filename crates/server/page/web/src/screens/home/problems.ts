@@ -6,7 +6,6 @@ import { useEffect } from "react";
 import {
     caller,
     can,
-    client,
     formatBytes,
     formatNumber,
     onlyRoom,
@@ -19,6 +18,7 @@ import {
     useRead,
 } from "../../data";
 import type { Tone } from "../../ui";
+import { listTeams } from "../teams/summaries";
 
 export interface Problem {
     tone: Tone;
@@ -134,9 +134,21 @@ async function readRooms(pageToken: string, signal: AbortSignal): Promise<{ room
 }
 
 async function readMessages(): Promise<Problem[]> {
-    return (await client.teams.list())
+    const teams = await listTeams();
+    const holds = teams
+        .filter(({ held }) => held)
+        .map(({ name, held }): Problem => ({
+            tone: "warn",
+            rank: 5,
+            size: held!.messages,
+            title: `The agents of ${name} wait for you`,
+            detail: "Their messages are held, because they only answered each other.",
+            action: "Open team",
+            to: paths.team(name),
+        }));
+    const questions = teams
         .filter(({ unread }) => unread)
-        .map(({ name, unread = 0, last_unread: last }) => ({
+        .map(({ name, unread = 0, last_unread: last }): Problem => ({
             tone: "warn",
             rank: 5,
             size: unread,
@@ -146,6 +158,7 @@ async function readMessages(): Promise<Problem[]> {
             action: "Reply",
             to: paths.team(name, "", { chat: "you" }),
         }));
+    return [...holds, ...questions];
 }
 
 async function readQuotas(signal: AbortSignal): Promise<Problem[]> {

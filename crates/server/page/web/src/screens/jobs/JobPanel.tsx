@@ -9,12 +9,13 @@ import { CircleStop, Trash2 } from "lucide-react";
 import { type ReactNode, useState } from "react";
 
 import { cli, formatDateTime, operands, paths, plural, raw, useCall, useRoom } from "../../data";
-import { Action, Empty, Facts, Link, Loaded, Panel, ValueView } from "../../ui";
+import { Action, Change, Empty, Facts, Link, Loaded, Panel, ValueView } from "../../ui";
 import { JobLink, partsOf } from "./JobLink";
 import { POLLED } from "./polling";
 import { SignalActions } from "./SignalActions";
 import { StateBadge } from "./StateBadge";
 import { Outcome, Steps, useSteps } from "./Steps";
+import { useStreamsOf } from "./streamEnd";
 
 export const PANEL_WIDTH = "420px";
 const ENDED = [JobState.COMPLETE, JobState.FAILED, JobState.CANCELLED];
@@ -41,12 +42,14 @@ export function JobPanel({ id, signal, onClose }: Props): ReactNode {
     const footer = job && (
         <>
             {hasEnded ? (
-                <Action
+                <Change
                     label="Delete…"
                     icon={Trash2}
                     {...action}
                     disabled={isGone}
                     loses={`The result of ${id} is lost.${redriven}`}
+                    record={{ state: JobState[job.state] }}
+                    read={async () => ({ state: JobState[(await raw.getJob({ name })).job!.state] })}
                     run={() => raw.deleteJob({ name }).then(onClose)}
                 />
             ) : (
@@ -99,6 +102,7 @@ export function CancelJob({ id }: { id: string }): ReactNode {
 function JobFacts({ job }: { job: Job }): ReactNode {
     const { room } = useRoom();
     const { queue, item } = partsOf(job.id);
+    const streams = useStreamsOf(job.id, job.state);
     const hasFailed = job.state === JobState.FAILED;
     const unnamed = job.waits.length - MAX_NAMED_WAITS;
     const facts = {
@@ -122,6 +126,15 @@ function JobFacts({ job }: { job: Job }): ReactNode {
                 {queue} #{item}
             </Link>
         ),
+        Streams:
+            streams.length > 0 &&
+            streams.map((path) => (
+                <div key={path}>
+                    <Link className="mono" to={paths.room(room, "streams", { path })}>
+                        {path}
+                    </Link>
+                </div>
+            )),
         // A wake is a delivery too, but uses no attempt.
         Deliveries: job.attempt || undefined,
         Sender: job.sender,

@@ -28,36 +28,39 @@ export function Jobs({ queue }: { queue: string }): ReactNode {
     const { room, parent } = useRoom();
     const [id, setId] = useParam("job");
     const [only, setOnly] = useParam("only");
-    const listed = usePolledList("listJobs", `${parent}/queues/${queue}`, (page) => page.jobs);
-    const rows = only ? listed.rows.filter(({ state }) => JobState[state]?.toLowerCase() === only) : listed.rows;
-    const empty =
-        listed.rows.length > 0 ? (
-            <Empty
-                icon={SearchX}
-                title="No job has this state"
-                actions={<Button onClick={() => setOnly("")}>Show all</Button>}
-            />
-        ) : (
-            <Empty
-                icon={ListChecks}
-                title="No job has a record"
-                code={cli("room", "queue", "send", "--keep-result=1h", operands(room, queue, "hello"))}
-            >
-                A job has a record if its sender asks for the result, or once it has a step or a wait.
-            </Empty>
-        );
+    const state = STATES.some(({ id }) => id && id === only)
+        ? JobState[only.toUpperCase() as keyof typeof JobState]
+        : undefined;
+    const request = { parent: `${parent}/queues/${queue}`, state, newestFirst: true };
+    const listed = usePolledList("listJobs", request, (page) => page.jobs);
+    const empty = state ? (
+        <Empty
+            icon={SearchX}
+            title="No job has this state"
+            actions={<Button onClick={() => setOnly("")}>Show all</Button>}
+        />
+    ) : (
+        <Empty
+            icon={ListChecks}
+            title="No job has a record"
+            code={cli("room", "queue", "send", "--keep-result=1h", operands(room, queue, "hello"))}
+        >
+            A job has a record if its sender asks for the result, or once it has a step or a wait.
+        </Empty>
+    );
     return (
         <Split sideWidth={PANEL_WIDTH} side={id && <JobPanel key={id} id={id} onClose={() => setId("")} />}>
             <Card
                 fill
                 title="Jobs"
+                note="newest first"
                 actions={<Select bare label="State of the jobs" options={STATES} value={only} onChange={setOnly} />}
             >
                 <Table
                     key={only}
                     label="Jobs"
                     read={listed}
-                    rows={rows}
+                    rows={listed.rows}
                     keyOf={(job) => job.id}
                     columns={COLUMNS}
                     selected={id}

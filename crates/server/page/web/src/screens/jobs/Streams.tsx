@@ -11,7 +11,6 @@ import {
     formatDuration,
     operands,
     raw,
-    useCall,
     usePages,
     useParam,
     useRoom,
@@ -21,6 +20,7 @@ import {
     Ago,
     Button,
     Card,
+    Change,
     type Column,
     Empty,
     Facts,
@@ -36,6 +36,7 @@ import {
 import { JobLink } from "./JobLink";
 import { CancelJob } from "./JobPanel";
 import { StateBadge } from "./StateBadge";
+import { useStreamEnd } from "./streamEnd";
 
 const sizeOf = (stream: Stream) => formatBytes(stream.endOffset - stream.startOffset);
 const COLUMNS: Column<Stream>[] = [
@@ -87,7 +88,7 @@ export default function Streams() {
 function StreamPanel({ path, onClose }: { path: string; onClose(): void }) {
     const { room, parent, session } = useRoom();
     const name = `${parent}/streams/${path}`;
-    const read = useCall("readStream", { name }, { everyMs: 1000 });
+    const read = useStreamEnd(name);
     const write = useWrite();
     const { state, writer } = read.data?.stream ?? {};
     const action = (verb: string) => ({
@@ -110,11 +111,12 @@ function StreamPanel({ path, onClose }: { path: string; onClose(): void }) {
         <>
             <Menu label="Stream actions">
                 {state === StreamState.OPEN && end}
-                <Action
+                <Change
                     label="Delete…"
                     icon={Trash2}
                     {...action("delete")}
                     loses={`The data of ${path} is lost.`}
+                    read={async () => (await raw.readStream({ name })).stream}
                     run={() => raw.deleteStream({ name }).then(onClose)}
                 />
             </Menu>
@@ -126,32 +128,26 @@ function StreamPanel({ path, onClose }: { path: string; onClose(): void }) {
     return (
         <Panel title={path} footer={footer} onClose={onClose}>
             <Loaded read={read}>
-                {({ stream, piece }) =>
-                    stream &&
-                    piece && (
-                        <>
-                            <ValueView
-                                title={piece.nextOffset < stream.endOffset ? "Start of the data" : "Data"}
-                                value={piece.data}
-                            />
-                            <Facts
-                                facts={{
-                                    State: <StateBadge state={StreamState[stream.state]} />,
-                                    Error: stream.error,
-                                    Size: sizeOf(stream),
-                                    "Media type": stream.contentType,
-                                    Job: writer && (
-                                        <>
-                                            <JobLink id={writer.job} />, attempt {writer.attempt}
-                                        </>
-                                    ),
-                                    Created: formatDateTime(stream.createTime),
-                                    Expires: stream.ttl && `${formatDuration(stream.ttl)} after the last change`,
-                                }}
-                            />
-                        </>
-                    )
-                }
+                {({ stream, data, isCut }) => (
+                    <>
+                        <ValueView follow title={isCut ? "End of the data" : "Data"} value={data} />
+                        <Facts
+                            facts={{
+                                State: <StateBadge state={StreamState[stream.state]} />,
+                                Error: stream.error,
+                                Size: sizeOf(stream),
+                                "Media type": stream.contentType,
+                                Job: writer && (
+                                    <>
+                                        <JobLink id={writer.job} />, attempt {writer.attempt}
+                                    </>
+                                ),
+                                Created: formatDateTime(stream.createTime),
+                                Expires: stream.ttl && `${formatDuration(stream.ttl)} after the last change`,
+                            }}
+                        />
+                    </>
+                )}
             </Loaded>
         </Panel>
     );

@@ -41,7 +41,7 @@ export function Waits({ tabs }: { tabs: ReactNode }): ReactNode {
     const [job] = useParam("job");
     const [wait] = useParam("wait");
     const [text, setText] = useParam("q");
-    const listed = usePolledList("listJobWaits", parent, (page) => page.waits);
+    const listed = usePolledList("listJobWaits", { parent }, (page) => page.waits);
     const matches = ({ job, name, signal, child }: JobStep) =>
         [job, name, signal, child].some((part) => part.toLowerCase().includes(text.toLowerCase()));
     const open = listed.rows.find((row) => row.job === job && row.name === wait);

@@ -7,15 +7,18 @@ import { cli, formatDateTime, operands, paths, raw, setParams, usePages, useRoom
 import {
     Action,
     Badge,
+    type Changes,
     Checkbox,
     type Column,
     Columns,
+    Edit,
     Empty,
     Facts,
     Link,
     Panel,
     TextArea,
     TextField,
+    editedFields,
 } from "../../ui";
 import { useDraft } from "../access/grants";
 import {
@@ -46,7 +49,7 @@ const SENT: Column<SentMail>[] = [
         width: 82,
         cell: ({ code }) => (
             <Badge tone={code < 400 ? "good" : code < 500 ? "warn" : "bad"} dot>
-                {code < 400 ? "Sent" : code < 500 ? "Deferred" : "Refused"}
+                {code < 400 ? "Sent" : code < 500 ? "Not sent" : "Refused"}
             </Badge>
         ),
     },
@@ -65,7 +68,7 @@ export default function Mailboxes() {
             rows={read.rows}
             idOf={idOf}
             columns={COLUMNS}
-            create={<Edit />}
+            create={<EditMailbox />}
             empty={
                 <Empty icon={Mail} title="No mailboxes yet" code={code}>
                     A mailbox is a mail address that leads to a queue.
@@ -87,11 +90,13 @@ function MailboxPanel({ mailbox, onClose }: { mailbox: Mailbox; onClose(): void 
                 scope={SCOPE}
                 paused={paused}
                 command={(verb) => cli("mailboxes", verb, operands(room, address))}
-                pause={(paused) => raw.updateMailbox({ name, paused })}
+                record={mailbox}
+                read={() => readMailbox(name)}
+                pause={(paused, etag) => raw.updateMailbox({ name, paused, etag })}
                 loses={`${address} takes no more mail, and any project may take the address. The mail in the room stays.`}
-                remove={() => raw.deleteMailbox({ name }).then(onClose)}
+                remove={(etag) => raw.deleteMailbox({ name, etag }).then(onClose)}
             >
-                <Edit mailbox={mailbox} />
+                <EditMailbox mailbox={mailbox} />
             </RecordMenu>
             <Send mailbox={mailbox} />
         </>
@@ -118,6 +123,10 @@ function MailboxPanel({ mailbox, onClose }: { mailbox: Mailbox; onClose(): void 
                         facts={{
                             Recipient: row.recipient,
                             Reply: `${row.code} ${row.reason}`,
+                            Advice:
+                                row.code >= 400 &&
+                                row.code < 500 &&
+                                "The refusal may pass, but nothing tries again. Send the mail anew.",
                             Way: row.relayed ? "Through the relay" : "Within the cluster",
                             "Sent by": row.participant,
                             Time: formatDateTime(row.sendTime),
@@ -130,49 +139,61 @@ function MailboxPanel({ mailbox, onClose }: { mailbox: Mailbox; onClose(): void 
     );
 }
 
-function Edit({ mailbox }: { mailbox?: Mailbox }) {
+async function readMailbox(name: string): Promise<Mailbox | undefined> {
+    return (await raw.getMailbox({ name })).mailbox;
+}
+
+function draftOf(mailbox?: Mailbox) {
+    const { address = "", queue = "", public: isPublic = false, saveAttachments = false } = mailbox ?? {};
+    return { address, queue, public: isPublic, saveAttachments };
+}
+
+type MailboxChanges = Changes<Mailbox | undefined, ReturnType<typeof draftOf>>;
+
+function EditMailbox({ mailbox }: { mailbox?: Mailbox }) {
     const { room, parent } = useRoom();
-    const { draft, bind, reset } = useDraft({
-        address: mailbox?.address ?? "",
-        queue: mailbox?.queue ?? "",
-        public: mailbox?.public ?? false,
-        saveAttachments: mailbox?.saveAttachments ?? false,
-        etag: mailbox?.etag,
-    });
-    const { address, etag, ...settings } = draft;
-    const save = async () => {
-        const saved = await (mailbox
-            ? raw.updateMailbox({ name: mailbox.name, etag, ...settings })
-            : raw.createMailbox({ parent, address, ...settings }));
+    const save = async (changes: MailboxChanges) => {
+        const { seen, draft } = changes;
+        const saved = await (seen
+            ? raw.updateMailbox({ name: seen.name, etag: seen.etag, ...editedFields(changes) })
+            : raw.createMailbox({ parent, ...draft }));
         setParams({ mailbox: saved.mailbox?.address });
     };
-    const toggle = (flag: string, isOn: boolean) => (mailbox ? `${flag}=${isOn}` : isOn && flag);
-    const flags = [
-        `--queue=${draft.queue}`,
-        toggle("--public", draft.public),
-        toggle("--save-attachments", draft.saveAttachments),
-    ];
+    const command = ({ draft }: MailboxChanges) => {
+        const toggle = (flag: string, isOn: boolean) => (mailbox ? `${flag}=${isOn}` : isOn && flag);
+        const flags = [
+            `--queue=${draft.queue}`,
+            toggle("--public", draft.public),
+            toggle("--save-attachments", draft.saveAttachments),
+        ];
+        return cli("mailboxes", mailbox ? "update" : "create", flags, operands(room, draft.address));
+    };
     return (
-        <Action
+        <Edit
             {...(mailbox
-                ? { label: "Edit…", submit: "Save", icon: Pencil }
+                ? { label: "Edit…", icon: Pencil, read: () => readMailbox(mailbox.name) }
                 : { label: "New mailbox", submit: "Create", icon: Plus, variant: "primary" })}
             scope={SCOPE}
-            onOpen={reset}
-            command={cli("mailboxes", mailbox ? "update" : "create", flags, operands(room, address))}
-            run={save}
+            record={mailbox}
+            draftOf={draftOf}
+            command={command}
+            save={save}
         >
-            <Columns>
-                <TextField required label="Address" disabled={Boolean(mailbox)} {...bind("address")} />
-                <TextField required label="Queue" {...bind("queue")} />
-            </Columns>
-            <Checkbox
-                label="Public"
-                hint="Takes mail from any sender, who can claim any address."
-                {...bind("public")}
-            />
-            <Checkbox label="Save attachments" hint="Each also becomes a file." {...bind("saveAttachments")} />
-        </Action>
+            {({ bind }) => (
+                <>
+                    <Columns>
+                        <TextField required label="Address" disabled={Boolean(mailbox)} {...bind("address")} />
+                        <TextField required label="Queue" {...bind("queue")} />
+                    </Columns>
+                    <Checkbox
+                        label="Public"
+                        hint="Takes mail from any sender, who can claim any address."
+                        {...bind("public")}
+                    />
+                    <Checkbox label="Save attachments" hint="Each also becomes a file." {...bind("saveAttachments")} />
+                </>
+            )}
+        </Edit>
     );
 }
 

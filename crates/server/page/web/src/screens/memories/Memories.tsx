@@ -2,10 +2,11 @@
 
 import type { Memory } from "conclave-client/api";
 import { Brain, Plus } from "lucide-react";
-import { useEffect, useState } from "react";
+import { useState } from "react";
 
 import { cli, formatBytes, operands, raw, setParams, shortName, usePages, useParam, useRoom } from "../../data";
 import { Action, Card, type Column, Columns, Empty, Stack, Table, TextField } from "../../ui";
+import { useFirstChoice } from "../tables/firstChoice";
 import { Named } from "../records/Records";
 import { CURRENT, MemoryView } from "./MemoryView";
 
@@ -20,10 +21,7 @@ export default function Memories() {
     const { room, parent } = useRoom();
     const read = usePages("listMemories", { parent }, (page) => page.memories, CURRENT);
     const [memory] = useParam("memory");
-    // The first choice enters the address, so that a new memory cannot replace it.
-    useEffect(() => {
-        if (!memory && !read.isFetching) setParams({ memory: idOf(read.rows[0]) }, { replace: true });
-    });
+    useFirstChoice(memory !== "", !read.isFetching && { memory: idOf(read.rows[0]) }, "listMemories");
     const isOpen = memory !== "" && read.rows.length > 0;
     const code = [
         cli("room", "memory", "create", room, "facts"),

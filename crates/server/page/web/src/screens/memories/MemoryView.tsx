@@ -103,7 +103,8 @@ export function MemoryView({ memory, onDeleted }: { memory: string; onDeleted():
                     content="with all its records"
                     confirmName={memory}
                     command={(flag) => cli("room", "memory", "delete", flag, operands(room, memory))}
-                    remove={(purge) => raw.deleteMemory({ name, purge })}
+                    read={async () => (await raw.getMemory({ name })).memory}
+                    remove={(purge, { etag }) => raw.deleteMemory({ name, etag, purge })}
                     onDeleted={onDeleted}
                 />
             </span>
@@ -234,9 +235,9 @@ function Sources({ memory }: { memory: string }) {
             icon={Trash2}
             variant="quiet"
             scope={`memory=${memory}`}
-            loses={`The passages of ${source.endsWith("*") ? `all sources that begin with “${source.slice(0, -1)}”` : source} are lost, with the names and facts that came only from them.`}
-            command={cli("room", "memory", "forget", `--source=${source}`, operands(room, memory))}
-            run={() => raw.deleteMemorySources({ name, sources: [source] })}
+            loses={`The passages of ${source} are lost, with the names and facts that came only from them.`}
+            command={cli("room", "memory", "forget", `--exact-source=${source}`, operands(room, memory))}
+            run={() => raw.deleteMemorySources({ name, exactSources: [source] })}
         />
     );
     return (

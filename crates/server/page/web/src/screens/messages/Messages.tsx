@@ -17,6 +17,7 @@ import {
     raw,
     textOf,
     useCall,
+    useKept,
     usePages,
     useParam,
     useRoom,
@@ -193,7 +194,7 @@ function MessagePanel({ revision, onClose }: { revision: bigint; onClose(): void
 
 function Composer() {
     const { room, parent } = useRoom();
-    const [text, setText] = useState("");
+    const [text, setText] = useKept("message", parent);
     const [givenType, setType] = useState("");
     const type = givenType || "message";
     const [hint, setHint] = useState(`Write text or JSON as ${displayName()}`);

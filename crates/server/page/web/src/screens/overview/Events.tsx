@@ -4,6 +4,7 @@ import { ArrowUp, GitCommitHorizontal, History, Link2, Terminal } from "lucide-r
 import { memo, useMemo } from "react";
 
 import {
+    can,
     cli,
     formatClock,
     formatDate,
@@ -12,6 +13,7 @@ import {
     paths,
     plural,
     raw,
+    useCall,
     useParam,
     useRead,
     useRoom,
@@ -41,6 +43,7 @@ interface EventsProps {
     /** The time at which the list begins; `undefined` while it follows the room. */
     around: number | undefined;
     roles: ReadonlyMap<string, string>;
+    hasUsedQueues: boolean | undefined;
     onNow(): void;
 }
 
@@ -49,8 +52,11 @@ const LONG_VALUE_BYTES = 32;
 /** Number of hidden heartbeats above which older events load only on request. */
 const MAX_FOLDED = 5000;
 
-export function Events({ feed, around, roles, onNow }: EventsProps) {
-    const { room } = useRoom();
+export function Events({ feed, around, roles, hasUsedQueues, onNow }: EventsProps) {
+    const { room, parent } = useRoom();
+    const described = useCall("getRoom", { name: parent, withSummary: true }, { enabled: can("rooms.read") });
+    const { documentCount, entryCount, messageCount, fileCount } = described.data?.room?.summary ?? {};
+    const hasContent = hasUsedQueues || [documentCount, entryCount, messageCount, fileCount].some(Boolean);
     const [search, setSearch] = useParam("q");
     const [opened, open] = useParam("event");
     const [heartbeats, setHeartbeats] = useParam("heartbeats");
@@ -108,7 +114,12 @@ export function Events({ feed, around, roles, onNow }: EventsProps) {
         cli("room", "state", "put", room, "greeting", "hello"),
         cli("room", "messaging", "post", room, "--type", "chat", "--text", "Good morning"),
     ];
-    const unused = (
+    const unused = hasContent ? (
+        <Empty icon={History} title="The room’s earlier events are not kept">
+            Writes to queues are listed only until their host restarts, and a copy of a room has no past. New events
+            appear here as they happen.
+        </Empty>
+    ) : (
         <Empty icon={History} title="No events yet" code={code.join("\n")}>
             Writes to the room's documents, queues, state, messages and files appear here as they happen.
         </Empty>

@@ -33,7 +33,8 @@ import {
     useHeldRows,
     useNow,
 } from "../../ui";
-import type { useQueues } from "./queues";
+import { useOwnDeadCount } from "../queues/Causes";
+import { type QueueLine, deadLetterQueueOf, type useQueues } from "./queues";
 
 interface NowProps {
     queues: ReturnType<typeof useQueues>;
@@ -76,7 +77,7 @@ export function Now({ queues, people }: NowProps) {
                 actions={queues.all.length > 0 && heads}
             >
                 <Lines read={queues.read} scope="queues.list" rows={queues.shown} empty="No queues yet.">
-                    {({ name, queue, dead }) => (
+                    {({ name, queue, ...line }) => (
                         <Row key={name} to={paths.queue(room, name)}>
                             <span className="clip grow">{name}</span>
                             <Sparkline
@@ -87,7 +88,7 @@ export function Now({ queues, people }: NowProps) {
                             <span className="overview-counts">
                                 <span>{formatNumber(queue.readyCount)}</span>
                                 <span className="muted">
-                                    {dead ? <Badge tone="bad">{formatNumber(dead)}</Badge> : 0}
+                                    <DeadCount {...{ name, queue, ...line }} />
                                 </span>
                             </span>
                         </Row>
@@ -141,6 +142,12 @@ export function Now({ queues, people }: NowProps) {
             </Card>
         </Stack>
     );
+}
+
+function DeadCount({ name, queue, dead, isShared }: QueueLine): ReactNode {
+    const holder = `${useRoom().parent}/queues/${deadLetterQueueOf(queue)}`;
+    const count = useOwnDeadCount(holder, name, dead, isShared) ?? "–";
+    return ["0", "–"].includes(count) ? count : <Badge tone="bad">{count}</Badge>;
 }
 
 interface LinesProps<Line> {

@@ -4,6 +4,7 @@
 
 import { useMemo, useState } from "react";
 
+import { useCursorTime } from "../../app/AtTime";
 import { caller, can, setParams, toMs, useCall, useDebounced, useParam, useRoom } from "../../data";
 import { Card, Loaded, Segmented, Split } from "../../ui";
 import { RANGES, activityOf, useEventCounts } from "./activity";
@@ -20,8 +21,7 @@ const LATER_REVISIONS = 8n;
 
 export default function Overview() {
     const { parent, at } = useRoom();
-    const [timeText] = useParam("time");
-    const time = /^[1-9]\d{0,13}$/.test(timeText) ? Number(timeText) : undefined;
+    const time = useCursorTime();
     const [opened] = useParam("event");
     // A shared link may name a row that is far from the newest.
     const [linked, setLinked] = useState(/^\d{1,18}$/.test(opened) ? BigInt(opened) + LATER_REVISIONS : undefined);
@@ -79,6 +79,7 @@ export default function Overview() {
                     feed={feed}
                     around={isPast ? cursorTime : undefined}
                     roles={roles}
+                    hasUsedQueues={queues.read.data?.queues.some(({ size, totals }) => size || totals?.sent)}
                     onNow={() => move(undefined)}
                 />
             </Split>

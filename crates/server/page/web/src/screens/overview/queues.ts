@@ -9,7 +9,10 @@ import { protoTime } from "./feed";
 export interface QueueLine {
     name: string;
     queue: Queue;
+    /** The size of its dead-letter queue. */
     dead: bigint;
+    /** True if other queues have the same dead-letter queue. */
+    isShared: boolean;
 }
 
 /** Each shown queue costs two calls. */
@@ -47,9 +50,15 @@ export function useQueues(periodMs: number) {
 /** Folds each dead-letter queue into the queues that feed it, and puts those with dead letters first. */
 function linesOf(queues: Queue[]): QueueLine[] {
     const sizes = new Map(queues.map(({ name, size }) => [shortName(name), size]));
-    const fed = new Set(queues.map(deadLetterQueueOf));
+    const feeders = new Map<string, number>();
+    for (const holder of queues.map(deadLetterQueueOf)) feeders.set(holder, (feeders.get(holder) ?? 0) + 1);
     return queues
-        .map((queue) => ({ name: shortName(queue.name), queue, dead: sizes.get(deadLetterQueueOf(queue)) ?? 0n }))
-        .filter(({ name }) => !fed.has(name))
+        .map((queue) => ({
+            name: shortName(queue.name),
+            queue,
+            dead: sizes.get(deadLetterQueueOf(queue)) ?? 0n,
+            isShared: feeders.get(deadLetterQueueOf(queue))! > 1,
+        }))
+        .filter(({ name }) => !feeders.has(name))
         .toSorted((one, other) => Number(other.dead > 0) - Number(one.dead > 0));
 }

@@ -13,7 +13,7 @@ import {
 import type { ReactNode } from "react";
 
 import { type LiveTopic, type Time, formatBytes, paths, plural, preview, textOf, toMs } from "../../data";
-import { Change } from "../../ui";
+import { ValueChange } from "../../ui";
 
 export interface Wording {
     topic: LiveTopic;
@@ -107,7 +107,7 @@ function ofEntry({ kind, key, value, previousValue, created }: EntryChangeSummar
         to: paths.room(room, "state", { key }),
         note: (
             <span className="inline">
-                <Change before={before} after={after} />
+                <ValueChange before={before} after={after} />
                 {!created && before === undefined && <span className="overview-unknown">old value no longer kept</span>}
             </span>
         ),

@@ -4,7 +4,7 @@ import type { ParcDefinition } from "conclave-client";
 import { Play, Send } from "lucide-react";
 import { type SyntheticEvent, useState } from "react";
 
-import { isJson } from "../../data";
+import { isJson, useKept } from "../../data";
 import {
     Button,
     CopyCommand,
@@ -81,7 +81,7 @@ export function Invoke({ visit, action }: { visit: Visit; action: ParcDefinition
 }
 
 export function Compose({ visit }: { visit: Visit }) {
-    const [body, setBody] = useState("");
+    const [body, setBody] = useKept("parc message", visit.id);
     const write = useWrite();
     const obstacle = useObstacle() ?? obstacleOf(visit);
     const submit = async (event: SyntheticEvent) => {

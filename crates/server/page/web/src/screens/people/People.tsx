@@ -21,6 +21,7 @@ import {
     Who,
 } from "../../ui";
 import { KeepMade } from "../access/KeepMade";
+import { Made } from "../access/Made";
 import { LIFETIMES, NO_END, POLLED, Scopes, useGrant, useIssued } from "../access/grants";
 
 const KEY_COLUMNS: Column<RoomKey>[] = [
@@ -187,6 +188,11 @@ function Details({ item, onClose }: { item: Participant | RoomKey; onClose(): vo
             <Section title="Scopes">
                 <Scopes scopes={item.scopes} />
             </Section>
+            {can("project") && (
+                <Section title="What it made">
+                    <Made maker={item.name} />
+                </Section>
+            )}
         </Panel>
     );
 }
@@ -199,9 +205,9 @@ function CreateKey({ kind }: { kind: "Key" | "Invite" }) {
     const create = async () => {
         const { key } = await raw.createRoomKey({ parent, ...grant.request, invite: isInvite ? {} : undefined });
         const use = isInvite
-            ? { command: cli("room", "keys", "redeem", key) }
-            : { command: `export CONCLAVE_TOKEN=${key}`, path: paths.room(room) };
-        show({ title: `${kind} for ${grant.request.participant}`, secret: key, ...use });
+            ? { command: cli("room", "keys", "redeem", key), isInvite }
+            : { command: `export CONCLAVE_TOKEN=${key}` };
+        show({ title: `${kind} for ${grant.request.participant}`, secret: key, path: paths.room(room), ...use });
     };
     return (
         <>

@@ -49,6 +49,20 @@ export function useCauses(request: RequestOf<"countDeadLetters">, version: strin
     return enabled ? data : undefined;
 }
 
+/** Counts the dead letters of one source in a queue that holds `size` items of several. */
+export function useOwnDeadCount(
+    parent: string,
+    sourceQueue: string,
+    size: bigint,
+    isShared: boolean,
+): string | undefined {
+    const isAsked = isShared && size > 0n;
+    const counted = useCauses({ parent, sourceQueue }, String(size), isAsked);
+    if (!isAsked) return formatNumber(size);
+    const count = counted?.causes.reduce((sum, { count }) => sum + count, 0n);
+    return counted && formatNumber(count) + (counted.isPartial ? "+" : "");
+}
+
 interface Props {
     causes: DeadLetterCause[];
     isPartial: boolean;
@@ -75,7 +89,7 @@ export function Causes({ causes, isPartial, value, onChange }: Props) {
                         aria-pressed={cause === value}
                         onClick={() => onChange(cause === value ? "" : cause)}
                     >
-                        <strong className="clip">{reason ?? KINDS[kind]}</strong>
+                        <strong>{reason ?? KINDS[kind]}</strong>
                         <b>
                             {formatNumber(count)}
                             {isPartial && "+"}

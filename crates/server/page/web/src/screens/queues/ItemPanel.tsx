@@ -44,8 +44,8 @@ export function ItemPanel({ queue, number, ...moves }: Props) {
             : VIEWS.find(({ state }) => state === item?.state)?.label;
     const actions = item?.deadLetter ? (
         <>
-            <SendAction queue={item.deadLetter.queue} replaces={{ queue, item }} />
-            <RedriveAction label="Redrive this one" selection={selection} what="This dead letter" />
+            <SendAction queue={item.deadLetter.queue} replaces={{ queue, item }} isGone={isGone} />
+            {!isGone && <RedriveAction label="Redrive this one" selection={selection} what="This dead letter" />}
         </>
     ) : (
         <DeleteAction selection={selection} what={`Item #${number}`} />
@@ -60,7 +60,7 @@ export function ItemPanel({ queue, number, ...moves }: Props) {
             {...moves}
             title={`Item #${number}`}
             note={status && <Badge tone={item?.deadLetter && !isGone ? "bad" : "neutral"}>{status}</Badge>}
-            footer={item && !isGone && item.state !== ItemState.LEASED && actions}
+            footer={item && (item.deadLetter || !isGone) && item.state !== ItemState.LEASED && actions}
         >
             {item ? <Details item={item} job={job} /> : missing}
         </Panel>

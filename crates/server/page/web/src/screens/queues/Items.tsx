@@ -4,10 +4,22 @@ import { JobState, type Queue, type QueueItem, type QueueStats } from "conclave-
 import { CircleCheck, SearchX } from "lucide-react";
 import { useState } from "react";
 
-import { type ReadOptions, setParams, shortName, useCall, useDebounced, usePages, useParam, useRoom } from "../../data";
+import {
+    type ReadOptions,
+    can,
+    formatNumber,
+    setParams,
+    shortName,
+    useCall,
+    useDebounced,
+    usePages,
+    useParam,
+    useRoom,
+} from "../../data";
 import { Button, Card, Empty, Filter, Split, type Tab, Table, Tabs } from "../../ui";
 import { useJobOf } from "../jobs/JobLink";
-import { Causes, useCauses } from "./Causes";
+import { deadLetterQueueOf } from "../overview/queues";
+import { Causes, useCauses, useOwnDeadCount } from "./Causes";
 import { queueCommand, sendCode, workCode } from "./commands";
 import { ItemPanel } from "./ItemPanel";
 import { RedriveAction, SelectionBar, describeCount } from "./Selection";
@@ -51,19 +63,26 @@ export function Items({ queue, stats }: { queue: Queue; stats: QueueStats }) {
     );
 
     const list = JSON.stringify(request);
-    const [ticks, setTicks] = useState<{ list: string; keys: Set<string>; areAll: boolean }>();
-    const { keys, areAll } = ticks?.list === list ? ticks : { keys: undefined, areAll: cause !== "" };
-    const ticked = areAll ? rows : rows.filter((row) => keys?.has(keyOf(row)));
-    // A tick stands for all dead letters only if the list has more of them than it has loaded.
-    const tick = (keys: Set<string>) =>
-        setTicks({ list, keys, areAll: isDead && items.hasMore && keys.size === rows.length });
+    // With `areAll`, `marked` are the exceptions.
+    const [ticks, setTicks] = useState<{ list: string; marked: Set<bigint>; areAll: boolean }>();
+    const { marked, areAll } = ticks?.list === list ? ticks : { marked: new Set<bigint>(), areAll: cause !== "" };
+    const ticked = rows.filter(({ item }) => marked.has(item) !== areAll);
+    const tick = (keys: Set<string>) => {
+        // The ticks stand for all dead letters only if the list has more of them than it has loaded.
+        const takesAll = isDead && items.hasMore && keys.size > 0 && (areAll || keys.size === rows.length);
+        const marked = new Set(rows.filter((row) => keys.has(keyOf(row)) !== takesAll).map(({ item }) => item));
+        setTicks({ list, marked, areAll: takesAll });
+    };
+    const unticked = rows.length - ticked.length;
     const total = items.hasMore ? Math.max(matching ?? 0, rows.length) : rows.length;
     const isPartial = items.hasMore && counted?.isPartial !== false;
     const footer = ticked.length > 0 && (
         <SelectionBar
-            selection={{ ...filter, items: areAll ? undefined : ticked.map(({ item }) => item) }}
+            selection={
+                areAll ? { ...filter, except: [...marked] } : { ...filter, items: ticked.map(({ item }) => item) }
+            }
             state={view.state}
-            count={areAll ? total : ticked.length}
+            count={areAll ? total - unticked : ticked.length}
             isPartial={areAll && isPartial}
         />
     );
@@ -71,16 +90,21 @@ export function Items({ queue, stats }: { queue: Queue; stats: QueueStats }) {
     const offer = isDead && rows.length > 0 && (
         <>
             <span className="muted grow">Choose a cause or tick items to redrive only those.</span>
-            <RedriveAction label="Redrive all…" selection={filter} what={describeCount(total, isPartial)} />
+            <RedriveAction
+                label="Redrive all…"
+                title={`Redrive ${describeCount(total, isPartial).toLowerCase()}`}
+                selection={filter}
+                what={describeCount(total, isPartial)}
+            />
         </>
     );
 
-    const counts = [queue.readyCount, queue.leasedCount, queue.delayedCount, queue.groupedCount, dead.count];
+    const counts = [queue.readyCount, queue.leasedCount, queue.delayedCount, queue.groupedCount, dead.own];
     const tabs = VIEWS.map(({ id, label }, index): Tab => ({
         id,
         label,
         count: counts[index],
-        tone: id === "dead" && dead.count ? "bad" : undefined,
+        tone: id === "dead" && dead.own !== "0" ? "bad" : undefined,
     }));
     const columns = view.columns.map((column) =>
         column === readyAt
@@ -149,8 +173,19 @@ function useDeadLetterQueue(queue: Queue, stats: QueueStats) {
     const name = shortName(queue.name);
     const mayHold = stats.deadCount === 0n && queue.readyCount > 0n;
     const first = useCall("searchItems", { parent: queue.name, pageSize: 1, maxBodyBytes: 1 }, { enabled: mayHold });
-    if (mayHold && first.data?.items[0]?.deadLetter) return { name, source: "", count: queue.size };
-    return { name: stats.deadLetterQueue, source: name, count: stats.deadCount };
+    const { parent } = useRoom();
+    const holder = stats.deadLetterQueue;
+    const listed = useCall(
+        "listQueues",
+        { parent, pageSize: 1000 },
+        { enabled: stats.deadCount > 0n && can("queues.list") },
+    );
+    const others = listed.data?.queues.filter((other) => other.name !== queue.name) ?? [];
+    const isShared = holder !== `${name}.dead` || others.some((other) => deadLetterQueueOf(other) === holder);
+    const own = useOwnDeadCount(`${parent}/queues/${holder}`, name, stats.deadCount, isShared);
+    if (mayHold && first.data?.items[0]?.deadLetter)
+        return { name, source: "", count: queue.size, own: formatNumber(queue.size) };
+    return { name: holder, source: name, count: stats.deadCount, own };
 }
 
 /** The item of a parked job is delayed by a year, although the end of a wait makes it ready. */

@@ -2,22 +2,28 @@
 
 import { type Queue, QueueSettings_State as State } from "conclave-client/api";
 import { Ban, Eraser, Pause, Play, Trash2 } from "lucide-react";
+import { useState } from "react";
 
 import { navigate, paths, plural, raw, shortName, useRoom } from "../../data";
-import { Action, Menu } from "../../ui";
+import { Action, Change, Menu } from "../../ui";
 import { queueCommand } from "./commands";
 import { SendAction } from "./SendAction";
-import { SettingsAction } from "./SettingsAction";
+import { SettingsAction, readSettings } from "./SettingsAction";
 
 const PURGE_BATCH = 1000;
 
 export function QueueActions({ queue }: { queue: Queue }) {
     const { room } = useRoom();
     const name = shortName(queue.name);
-    const waiting = Number(queue.size - queue.leasedCount);
+    // A dialog keeps the number with which it has opened, so that later items are not lost unseen.
+    const [waiting, setWaiting] = useState(0);
+    const count = () => setWaiting(Number(queue.size - queue.leasedCount));
+    const isFilled = queue.size > queue.leasedCount;
     const command = (verb: string) => queueCommand(verb, [room, name]);
     const [maySend, mayReceive] = [`queues.send=${name}`, `queues.receive=${name}`];
+    const stored = { record: queue.settings, read: () => readSettings(queue.name) };
     const setState = (verb: string, state: State) => ({
+        ...stored,
         scope: maySend,
         command: command(verb),
         run: () => raw.updateQueue({ name: queue.name, settings: { state } }),
@@ -39,11 +45,11 @@ export function QueueActions({ queue }: { queue: Queue }) {
     return (
         <>
             {queue.settings?.state === State.ACTIVE ? (
-                <Action key="pause" label="Pause queue" icon={Pause} {...setState("pause", State.PAUSED)}>
+                <Change key="pause" label="Pause queue" icon={Pause} {...setState("pause", State.PAUSED)}>
                     Consumers get no more items until you resume. Senders can still add items.
-                </Action>
+                </Change>
             ) : (
-                <Action
+                <Change
                     key="resume"
                     label="Resume queue"
                     icon={Play}
@@ -51,30 +57,33 @@ export function QueueActions({ queue }: { queue: Queue }) {
                     {...setState("resume", State.ACTIVE)}
                 >
                     The queue accepts and delivers items again.
-                </Action>
+                </Change>
             )}
             <SendAction queue={name} />
             <Menu>
                 <SettingsAction queue={queue} />
-                <Action label="Close queue…" icon={Ban} {...setState("close", State.CLOSED)}>
+                <Change label="Close queue…" icon={Ban} {...setState("close", State.CLOSED)}>
                     The queue keeps its items, but refuses sends and delivers nothing until you resume.
-                </Action>
+                </Change>
                 <hr />
                 <Action
                     label="Purge…"
                     icon={Eraser}
                     scope={mayReceive}
                     command={command("purge")}
+                    onOpen={count}
                     run={purge}
                     done="Purged"
                     loses={`${plural(waiting, "waiting item")} will be lost. Leased items and dead letters stay.`}
                 />
-                <Action
+                <Change
                     label="Delete queue…"
+                    {...stored}
                     icon={Trash2}
-                    scope={waiting ? [maySend, mayReceive] : maySend}
+                    scope={isFilled ? [maySend, mayReceive] : maySend}
                     confirmName={waiting ? name : undefined}
                     command={(waiting ? ["purge", "delete"] : ["delete"]).map(command).join(" && ")}
+                    onOpen={count}
                     run={remove}
                     done={`Deleted ${name}`}
                     loses={`The settings of ${name} and ${plural(waiting, "waiting item")} will be lost. Its dead letters stay.`}

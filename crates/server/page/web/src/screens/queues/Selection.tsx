@@ -13,6 +13,8 @@ import { queueCommand } from "./commands";
 interface Selection {
     parent: string;
     items?: bigint[];
+    /** Dead letters that are left out although they pass the filters. */
+    except?: bigint[];
     text?: string;
     sourceQueue?: string;
     cause?: string;
@@ -39,7 +41,10 @@ export function SelectionBar({
             <span className="inline grow">
                 <strong>{amount} selected</strong>
                 {!selection.items && (
-                    <span className="muted">{selection.cause ? "all with this cause" : "all that match"}</span>
+                    <span className="muted">
+                        {selection.cause ? "all with this cause" : "all that match"}
+                        {selection.except?.length ? `, except ${formatNumber(selection.except.length)}` : ""}
+                    </span>
                 )}
             </span>
             {state !== ItemState.LEASED && <DeleteAction selection={selection} what={what} />}
@@ -71,19 +76,27 @@ export function RedriveAction({
     selection,
     what,
     ...look
-}: { selection: Selection; what: string } & Pick<ActionProps, "label" | "variant" | "direct">) {
+}: { selection: Selection; what: string } & Pick<ActionProps, "label" | "title" | "variant" | "direct">) {
     const { room } = useRoom();
     const queue = shortName(selection.parent);
     const redrive = async () => {
         let moved = 0n;
-        for (const items of selection.items ? batches(selection.items.toSorted((a, b) => Number(a - b))) : [[]]) {
-            for await (const page of pages(raw.redriveItems, { ...selection, items })) moved += page.movedCount;
+        const { except, ...request } = selection;
+        const numbers = except?.length ? await numbersOf(selection) : selection.items;
+        for (const items of numbers ? batches(numbers.toSorted((a, b) => Number(a - b))) : [[]]) {
+            for await (const page of pages(raw.redriveItems, { ...request, items })) moved += page.movedCount;
         }
         if (!selection.items) setParams({ cause: "" });
         toast(`Redrove ${plural(moved, "item")}`, moved ? "good" : "bad");
     };
     const command = () =>
-        queueCommand("redrive", [room, queue, ...(selection.items ?? [])], selection.items ? {} : flagsOf(selection));
+        selection.except?.length
+            ? forEachMatch("redrive", room, selection)
+            : queueCommand(
+                  "redrive",
+                  [room, queue, ...(selection.items ?? [])],
+                  selection.items ? {} : flagsOf(selection),
+              );
     return (
         <Action {...look} icon={RotateCcw} scope={`queues.receive=${queue}`} command={command} run={redrive}>
             <div>{what} will return to the original queue, with a new count of attempts.</div>
@@ -98,7 +111,7 @@ export function DeleteAction({ selection, what }: { selection: Selection; what: 
     const { room } = useRoom();
     const queue = shortName(selection.parent);
     const remove = async () => {
-        const numbers = selection.items ?? (await readItems(selection, 1)).map(({ item }) => item);
+        const numbers = await numbersOf(selection);
         let deleted = 0;
         for (const items of batches(numbers)) {
             const { results } = await raw.cancelItems({ parent: selection.parent, items });
@@ -110,13 +123,7 @@ export function DeleteAction({ selection, what }: { selection: Selection; what: 
     const command = () => {
         const cancel = (items: bigint[]) => queueCommand("cancel", [room, queue, ...items]);
         if (selection.items) return batches(selection.items).map(cancel).join(" &&\n");
-        const search = queueCommand("search", [room, queue], {
-            "dead-letters": true,
-            ...flagsOf(selection),
-            max: 100_000,
-            output: "json",
-        });
-        return `${search} | jq -r '.[].item' | xargs -r -n ${BATCH} ${cancel([])}`;
+        return forEachMatch("cancel", room, selection);
     };
     return (
         <Action
@@ -130,6 +137,19 @@ export function DeleteAction({ selection, what }: { selection: Selection; what: 
     );
 }
 
+/** Returns a command that gives the numbers of the selected dead letters to `verb`. */
+function forEachMatch(verb: string, room: string, selection: Selection): string {
+    const words = [room, shortName(selection.parent)];
+    const flags = { "dead-letters": true, ...flagsOf(selection), max: 100_000, output: "json" };
+    const without = selection.except?.length ? ` | grep -vxE '${selection.except.join("|")}'` : "";
+    const numbers = `${queueCommand("search", words, flags)} | jq -r '.[].item'${without}`;
+    return `${numbers} | xargs -r -n ${BATCH} ${queueCommand(verb, words)}`;
+}
+
+async function numbersOf(selection: Selection): Promise<bigint[]> {
+    return selection.items ?? (await readItems(selection, 1)).map(({ item }) => item);
+}
+
 /** Saves one line of JSON for each item. `text` repeats the body, if it is text. */
 async function exportItems(selection: Selection): Promise<void> {
     const lineOf = (item: QueueItem) =>
@@ -137,7 +157,7 @@ async function exportItems(selection: Selection): Promise<void> {
     download(`${shortName(selection.parent)}.jsonl`, (await readItems(selection, 0)).map(lineOf));
 }
 
-async function readItems({ items, ...filter }: Selection, maxBodyBytes: number): Promise<QueueItem[]> {
+async function readItems({ items, except = [], ...filter }: Selection, maxBodyBytes: number): Promise<QueueItem[]> {
     const found: QueueItem[] = [];
     if (items) {
         for (const batch of batches(items, 16)) {
@@ -146,7 +166,7 @@ async function readItems({ items, ...filter }: Selection, maxBodyBytes: number):
         }
     } else {
         for await (const page of pages(raw.searchItems, { ...filter, deadLetters: true, maxBodyBytes, pageSize: 1000 }))
-            found.push(...page.items);
+            found.push(...page.items.filter(({ item }) => !except.includes(item)));
     }
     return found;
 }

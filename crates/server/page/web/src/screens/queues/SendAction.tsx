@@ -1,15 +1,31 @@
 // The form that sends an item, or replaces a dead letter with an edited copy.
 
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
+import { ItemNotFound } from "conclave-client";
 import type { QueueItem } from "conclave-client/api";
 import { Pencil, Plus } from "lucide-react";
 import { useState } from "react";
 
 import { bytesOf, isJson, piped, raw, textOf, useRoom } from "../../data";
-import { Action, TextField, ValueEditor } from "../../ui";
+import { Action, ErrorNote, TextField, ValueEditor } from "../../ui";
 import { queueCommand } from "./commands";
 
-export function SendAction({ queue, replaces }: { queue: string; replaces?: { queue: string; item: QueueItem } }) {
+interface Props {
+    queue: string;
+    replaces?: { queue: string; item: QueueItem };
+    /** True once the dead letter has left its queue. An open form then keeps its draft. */
+    isGone?: boolean;
+}
+
+const GONE = "another person or program has resent, redriven or deleted this dead letter, so nothing is sent";
+
+async function requireDeadLetter(parent: string, item: bigint): Promise<void> {
+    await raw.getItem({ parent, item }).catch((cause: unknown) => {
+        throw cause instanceof ItemNotFound ? new Error(GONE, { cause }) : cause;
+    });
+}
+
+export function SendAction({ queue, replaces, isGone }: Props) {
     const { room, parent } = useRoom();
     const original = replaces?.item.content;
     const headers = original?.headers ?? {};
@@ -38,6 +54,7 @@ export function SendAction({ queue, replaces }: { queue: string; replaces?: { qu
             priority,
             delay: delayMs ? durationFromMs(delayMs) : undefined,
         };
+        if (replaces) await requireDeadLetter(`${parent}/queues/${replaces.queue}`, replaces.item.item);
         await raw.sendItems({ parent: `${parent}/queues/${queue}`, items: [item] });
         if (replaces)
             await raw.cancelItems({ parent: `${parent}/queues/${replaces.queue}`, items: [replaces.item.item] });
@@ -66,6 +83,8 @@ export function SendAction({ queue, replaces }: { queue: string; replaces?: { qu
             scope={[queue, replaces?.queue ?? queue].map((name) => `queues.send=${name}`)}
             onOpen={() => setDraft(initial)}
             run={send}
+            disabled={isGone}
+            notice={<ErrorNote error={isGone && GONE} />}
             command={command}
             done={`Sent to ${queue}`}
         >

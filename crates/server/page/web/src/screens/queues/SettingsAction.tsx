@@ -1,12 +1,11 @@
 // The form that creates a queue or changes its settings. It sends only the fields that the person has edited.
 
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
-import { QueueSettings_Overflow as Overflow, type Queue } from "conclave-client/api";
+import { type Queue, type QueueSettings, QueueSettings_Overflow as Overflow } from "conclave-client/api";
 import { Plus, Settings } from "lucide-react";
-import { useState } from "react";
 
 import { navigate, paths, raw, shortName, toMs, useRoom } from "../../data";
-import { Action, Select, TextField } from "../../ui";
+import { type Changes, Edit, Select, TextField, editedFields } from "../../ui";
 import { type Flags, queueCommand } from "./commands";
 
 const NUMBERS = [
@@ -26,71 +25,80 @@ const OVERFLOWS = [
     { id: "drop-oldest", label: "Drop the oldest items" },
 ];
 
-type Edits = Partial<Record<(typeof NUMBERS)[number]["field"] | "name" | "overflow" | "deadLetterQueue", string>>;
+type Draft = Record<(typeof NUMBERS)[number]["field"] | "name" | "overflow" | "deadLetterQueue", string>;
+type QueueChanges = Changes<QueueSettings | undefined, Draft>;
+
+export async function readSettings(name: string): Promise<QueueSettings | undefined> {
+    return (await raw.getQueue({ name })).queue?.settings;
+}
+
+function draftOf(name: string, settings: QueueSettings | undefined): Draft {
+    const numbers = NUMBERS.map(({ field, initial }) => {
+        const stored = settings?.[field] ?? initial;
+        return [field, String(typeof stored === "object" ? toMs(stored) / 1000 : stored)];
+    });
+    const overflow = settings?.overflow === Overflow.DROP_OLDEST ? "drop-oldest" : "reject";
+    return { ...Object.fromEntries(numbers), name, overflow, deadLetterQueue: settings?.deadLetterQueue ?? "" };
+}
 
 /** Without `queue`, creates one. */
 export function SettingsAction({ queue }: { queue?: Queue }) {
     const { room, parent } = useRoom();
-    const [edits, setEdits] = useState<Edits>({});
-    const name = queue ? shortName(queue.name) : (edits.name ?? "");
-    const current = queue?.settings;
-    const bind = (field: keyof Edits, stored = "") => ({
-        value: edits[field] ?? stored,
-        onChange: (value: string) => setEdits({ ...edits, [field]: value }),
-    });
-    const save = async () => {
-        await (queue ? raw.updateQueue : raw.createQueue)({
-            name: `${parent}/queues/${name}`,
-            settings: convert(edits).settings,
-        });
-        if (!queue) navigate(paths.queue(room, name));
+    const name = queue ? shortName(queue.name) : "";
+    const save = async (changes: QueueChanges) => {
+        const request = { name: `${parent}/queues/${changes.draft.name}`, settings: convert(changes).settings };
+        await (queue ? raw.updateQueue : raw.createQueue)(request);
+        if (!queue) navigate(paths.queue(room, changes.draft.name));
     };
-    const verb = !queue ? "create" : Object.keys(edits).length > 0 ? "update" : "get";
+    const command = (changes: QueueChanges) => {
+        const verb = !queue ? "create" : changes.changed.length > 0 ? "update" : "get";
+        return queueCommand(verb, [room, changes.draft.name], convert(changes).flags);
+    };
     const look = queue
-        ? { label: "Settings…", icon: Settings, title: `Settings of ${name}`, submit: "Save", done: "Saved" }
-        : { label: "Create queue", icon: Plus };
+        ? { label: "Settings…", icon: Settings, title: `Settings of ${name}`, done: "Saved" }
+        : { label: "Create queue", submit: "Create queue", icon: Plus };
     return (
-        <Action
+        <Edit
             {...look}
             wide
             scope={queue ? `queues.send=${name}` : "queues.send"}
-            onOpen={() => setEdits({})}
-            run={save}
-            command={() => queueCommand(verb, [room, name], convert(edits).flags)}
+            record={queue?.settings}
+            read={queue && (() => readSettings(queue.name))}
+            draftOf={(settings) => draftOf(name, settings)}
+            save={save}
+            command={command}
         >
-            {!queue && <TextField label="Name" required placeholder="jobs" {...bind("name")} />}
-            <div className="queues-fields">
-                {NUMBERS.map(({ field, kind, label, initial }) => {
-                    const stored = current?.[field] ?? initial;
-                    const text = String(typeof stored === "object" ? toMs(stored) / 1000 : stored);
-                    return (
+            {({ draft, bind }) => (
+                <>
+                    {!queue && <TextField label="Name" required placeholder="jobs" {...bind("name")} />}
+                    <div className="queues-fields">
+                        {NUMBERS.map(({ field, kind, label }) => (
+                            <TextField
+                                key={field}
+                                label={label}
+                                type="number"
+                                required
+                                min={0}
+                                step={kind === "seconds" ? 0.001 : 1}
+                                {...bind(field)}
+                            />
+                        ))}
+                        <Select label="When full" options={OVERFLOWS} {...bind("overflow")} />
                         <TextField
-                            key={field}
-                            label={label}
-                            type="number"
-                            required
-                            min={0}
-                            step={kind === "seconds" ? 0.001 : 1}
-                            {...bind(field, text)}
+                            label="Dead-letter queue"
+                            placeholder={`${draft.name || "jobs"}.dead`}
+                            {...bind("deadLetterQueue")}
                         />
-                    );
-                })}
-                <Select
-                    label="When full"
-                    options={OVERFLOWS}
-                    {...bind("overflow", current?.overflow === Overflow.DROP_OLDEST ? "drop-oldest" : "reject")}
-                />
-                <TextField
-                    label="Dead-letter queue"
-                    placeholder={`${name || "jobs"}.dead`}
-                    {...bind("deadLetterQueue", current?.deadLetterQueue)}
-                />
-            </div>
-        </Action>
+                    </div>
+                </>
+            )}
+        </Edit>
     );
 }
 
-function convert({ overflow, deadLetterQueue, ...edits }: Edits) {
+function convert(changes: QueueChanges) {
+    const edits = editedFields(changes);
+    const { overflow, deadLetterQueue } = edits;
     const settings: Record<string, unknown> = {
         deadLetterQueue,
         overflow: overflow && (overflow === "reject" ? Overflow.REJECT : Overflow.DROP_OLDEST),

@@ -5,11 +5,11 @@ import { type ReactNode, useMemo, useState } from "react";
 
 import { type Pages, type Time, formatDateTime, setParams, useNextPage, useParam } from "../../data";
 import {
-    Action,
     Ago,
     Badge,
     Button,
     Card,
+    Change,
     Code,
     type Column,
     Dialog,
@@ -109,38 +109,41 @@ export function History<Row>({ title, read, idOf, columns, actions, empty, detai
     );
 }
 
-interface RecordMenuProps {
+interface RecordMenuProps<T> {
     label: string;
+    record: T;
+    read(): Promise<T | undefined>;
     scope: string;
     paused: boolean;
     command(verb: string): string;
-    pause(paused: boolean): Promise<unknown>;
+    pause(paused: boolean, etag: string): Promise<unknown>;
     /** Says what the deletion loses. */
     loses: string;
-    remove(): Promise<unknown>;
+    remove(etag: string): Promise<unknown>;
     /** Further actions, which come first. */
     children?: ReactNode;
 }
 
-export function RecordMenu({ label, scope, paused, command, pause, loses, remove, children }: RecordMenuProps) {
+export function RecordMenu<T extends { etag: string }>(props: RecordMenuProps<T>) {
+    const { label, paused, command, pause, loses, remove, children, ...shared } = props;
     return (
         <span className="grow">
             <Menu label={label}>
                 {children}
-                <Action
+                <Change
                     label={paused ? "Resume" : "Pause"}
                     icon={paused ? Play : Pause}
-                    scope={scope}
+                    {...shared}
                     command={command(paused ? "resume" : "pause")}
-                    run={() => pause(!paused)}
+                    run={({ etag }) => pause(!paused, etag)}
                 />
-                <Action
+                <Change
                     label="Delete…"
                     icon={Trash2}
-                    scope={scope}
+                    {...shared}
                     command={command("delete")}
                     loses={loses}
-                    run={remove}
+                    run={({ etag }) => remove(etag)}
                 />
             </Menu>
         </span>

@@ -9,7 +9,7 @@ import { shortName } from "../../data";
 const ID_DIGITS = 24;
 
 /** Returns a room's id, or else its name. Any writer can set the annotation, so it must lead to the name. */
-export function titleOf({ name, annotations: { id } }: Room): string {
+export function titleOf({ name, annotations: { id } }: Pick<Room, "name" | "annotations">): string {
     return id && nameOf(id) === shortName(name) ? id : shortName(name);
 }
 

@@ -1,31 +1,13 @@
 // A room's domains, each with the rules that lead its paths to services, queues and files.
 
 import type { Route, RouteCorsRule, RouteRule } from "conclave-client/api";
-import { Globe, Plus, Trash2 } from "lucide-react";
+import { Globe, Trash2 } from "lucide-react";
 
-import { cli, operands, paths, raw, setParams, usePages, useRoom } from "../../data";
-import {
-    Action,
-    Card,
-    Checkbox,
-    type Column,
-    Columns,
-    Empty,
-    Facts,
-    Link,
-    Panel,
-    Segmented,
-    TextField,
-} from "../../ui";
-import { useDraft } from "../access/grants";
+import { cli, operands, paths, raw, usePages, useRoom } from "../../data";
+import { Card, Change, type Column, Empty, Facts, Link, Panel } from "../../ui";
 import { Annotations, CURRENT, Named, RecordMenu, Records, Status, creation } from "../records/Records";
+import { PutRule, SCOPE, readRoute, targetOf } from "./PutRule";
 
-const SCOPE = "manage=routes";
-const TARGETS = [
-    { id: "files", label: "Files" },
-    { id: "queue", label: "Queue" },
-    { id: "port", label: "Port of a service" },
-] as const;
 const idOf = (route: Route) => route.domain;
 const COLUMNS: Column<Route>[] = [
     { title: "Domain", cell: (row) => <Named icon={Globe} name={row.domain} /> },
@@ -71,9 +53,11 @@ function RoutePanel({ route, onClose }: { route: Route; onClose(): void }) {
                 scope={SCOPE}
                 paused={paused}
                 command={(verb) => cli("routes", verb, operands(room, domain))}
-                pause={(paused) => raw.updateRoute({ name, paused })}
+                record={route}
+                read={() => readRoute(name)}
+                pause={(paused, etag) => raw.updateRoute({ name, paused, etag })}
                 loses={`The rules of ${domain} are lost, and another room may take the domain.`}
-                remove={() => raw.deleteRoute({ name }).then(onClose)}
+                remove={(etag) => raw.deleteRoute({ name, etag }).then(onClose)}
             />
             <PutRule route={route} />
         </>
@@ -89,14 +73,15 @@ function RoutePanel({ route, onClose }: { route: Route; onClose(): void }) {
     );
 }
 
-function Rule({ route: { name, domain, etag, rules }, rule }: { route: Route; rule: RouteRule }) {
+function Rule({ route, rule }: { route: Route; rule: RouteRule }) {
+    const { name, domain } = route;
     const { room } = useRoom();
     const { path, target } = rule;
     const files = target.case === "files" ? target.value : undefined;
-    const others = rules.filter((other) => other.path !== path);
+    const othersOf = ({ rules }: Route) => rules.filter((other) => other.path !== path);
     // A route needs at least one rule.
-    const remove = others.length > 0 && (
-        <Action
+    const remove = othersOf(route).length > 0 && (
+        <Change
             small
             iconOnly
             label={`Remove the rule for ${path}`}
@@ -106,14 +91,28 @@ function Rule({ route: { name, domain, etag, rules }, rule }: { route: Route; ru
             scope={SCOPE}
             loses={`The rules for ${path} are lost.`}
             command={cli("routes", "update", `--remove-path=${path}`, operands(room, domain))}
-            run={() => raw.updateRoute({ name, etag, rules: others })}
+            record={route}
+            read={() => readRoute(name)}
+            run={(seen) =>
+                raw.updateRoute({ name, etag: seen.etag, rules: othersOf(seen), updateMask: { paths: ["rules"] } })
+            }
         />
     );
     const to =
         target.case === "queue" ? paths.queue(room, target.value) : paths.room(room, files ? "files" : "services");
     const credential = rule.public ? "Not needed" : "Needed";
     return (
-        <Card padded title={path} note={rule.exact ? "only" : "and below"} actions={remove}>
+        <Card
+            padded
+            title={path}
+            note={rule.exact ? "only" : "and below"}
+            actions={
+                <>
+                    <PutRule route={route} rule={rule} />
+                    {remove}
+                </>
+            }
+        >
             <Facts
                 facts={{
                     "Leads to": <Link to={to}>{targetOf(rule)}</Link>,
@@ -126,86 +125,6 @@ function Rule({ route: { name, domain, etag, rules }, rule }: { route: Route; ru
             />
         </Card>
     );
-}
-
-/** Creates a route with its first rule, or sets the rule for one path. */
-function PutRule({ route }: { route?: Route }) {
-    const { room, parent } = useRoom();
-    const { draft, bind, reset } = useDraft({
-        domain: route?.domain ?? "",
-        path: route ? "" : "/",
-        kind: "files" as (typeof TARGETS)[number]["id"],
-        files: "",
-        queue: "",
-        port: "",
-        isPublic: false,
-        stripsPrefix: false,
-    });
-    const { domain, path, kind } = draft;
-    const isPublic = kind !== "port" && draft.isPublic;
-    const stripPrefix = kind === "port" && draft.stripsPrefix;
-    const targets = {
-        files: { case: "files", value: { folder: draft.files.replace(/^\/+|\/+$/g, "") } },
-        queue: { case: "queue", value: draft.queue },
-        port: { case: "port", value: Number(draft.port) },
-    } as const;
-    const save = async () => {
-        const rule = { path, public: isPublic, stripPrefix, target: targets[kind] };
-        const others = route?.rules.filter((other) => other.exact || other.path !== path) ?? [];
-        const saved = await (route
-            ? raw.updateRoute({ name: route.name, etag: route.etag, rules: [...others, rule] })
-            : raw.createRoute({ parent, domain, rules: [rule] }));
-        setParams({ route: saved.route?.domain });
-    };
-    const flags = [
-        `--path=${path}`,
-        `--${kind}=${draft[kind] || "/"}`,
-        isPublic && "--public",
-        stripPrefix && "--strip-prefix",
-    ];
-    return (
-        <Action
-            label={route ? "Set rule…" : "New route"}
-            submit={route ? "Save" : "Create"}
-            icon={Plus}
-            variant="primary"
-            scope={SCOPE}
-            onOpen={reset}
-            command={cli("routes", route ? "update" : "create", flags, operands(room, domain))}
-            run={save}
-        >
-            <Columns>
-                <TextField required label="Domain" disabled={Boolean(route)} {...bind("domain")} />
-                <TextField
-                    mono
-                    required
-                    label="Path"
-                    hint={route && "Replaces the rule for this path."}
-                    {...bind("path")}
-                />
-            </Columns>
-            <Segmented label="Target" options={TARGETS} {...bind("kind")} />
-            {kind === "files" && <TextField label="Folder" hint="Empty for all files of the room" {...bind("files")} />}
-            {kind === "queue" && <TextField required label="Queue" {...bind("queue")} />}
-            {kind === "port" ? (
-                <>
-                    <TextField required type="number" min={1} max={65_535} label="Port" {...bind("port")} />
-                    <Checkbox
-                        label="Remove the prefix"
-                        hint="The service gets the rest of the path."
-                        {...bind("stripsPrefix")}
-                    />
-                </>
-            ) : (
-                <Checkbox label="Public" hint="Requests need no credential." {...bind("isPublic")} />
-            )}
-        </Action>
-    );
-}
-
-function targetOf({ target }: RouteRule): string {
-    if (target.case === "files") return target.value.folder ? `folder ${target.value.folder}` : "all files";
-    return `${target.case} ${target.value}`;
 }
 
 function describeCors({

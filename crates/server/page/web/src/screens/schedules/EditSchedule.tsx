@@ -3,9 +3,9 @@
 import { durationFromMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { Schedule, ScheduleSettings } from "conclave-client/api";
 import { Pencil, Plus } from "lucide-react";
-import { useState } from "react";
 
 import {
+    browserZone,
     bytesOf,
     cli,
     formatDateTime,
@@ -16,9 +16,8 @@ import {
     shortName,
     toMs,
     useRoom,
-    zoneName,
 } from "../../data";
-import { Action, Columns, Segmented, TextField, ValueEditor } from "../../ui";
+import { type Changes, Columns, Edit, Segmented, TextField, ValueEditor } from "../../ui";
 
 type Draft = ReturnType<typeof draftOf>;
 
@@ -28,34 +27,35 @@ const KINDS = [
     { id: "time", label: "Once" },
 ] as const;
 
+export async function readSchedule(name: string): Promise<Schedule | undefined> {
+    return (await raw.getSchedule({ name })).schedule;
+}
+
+/** An unchanged timing is left out, because a new one counts from now. */
+function pathsOf({ seen, draft: { kind }, changed }: Changes<Schedule | undefined, Draft>) {
+    return (["queue", kind, "time_zone", "body"] as const).filter(
+        (key) => !seen || changed.includes(key) || (key === kind && changed.includes("kind")),
+    );
+}
+
 export function EditSchedule({ schedule }: { schedule?: Schedule }) {
     const { room, parent } = useRoom();
-    const [first, setFirst] = useState(() => draftOf(schedule));
-    const [edits, setEdits] = useState<Partial<Draft>>({});
-    const draft = { ...first, ...edits };
-    const { id, kind, queue, body, time_zone } = draft;
-    const field = <K extends keyof Draft>(key: K) => ({
-        value: draft[key],
-        onChange: (value: Draft[K]) => setEdits({ ...edits, [key]: value }),
-    });
-    const reset = () => {
-        setFirst(draftOf(schedule));
-        setEdits({});
-    };
-    // An unchanged timing is left out, because a new one counts from now.
-    const changed = (["queue", kind, "time_zone", "body"] as const).filter(
-        (key) => !schedule || key in edits || (key === kind && kind !== first.kind),
-    );
-    const save = async () => {
+    const save = async (changes: Changes<Schedule | undefined, Draft>) => {
+        const { seen, draft } = changes;
+        const { id, queue, body, time_zone } = draft;
+        const paths = pathsOf(changes);
         const request = {
             name: `${parent}/schedules/${id}`,
             settings: { queue, body, timeZone: time_zone, timing: timingOf(draft) },
         };
-        if (!schedule) await raw.createSchedule(request);
-        else if (changed.length > 0) await raw.updateSchedule({ ...request, updateMask: { paths: changed } });
+        if (!seen) await raw.createSchedule(request);
+        else if (paths.length > 0) await raw.updateSchedule({ ...request, etag: seen.etag, updateMask: { paths } });
         setParams({ schedule: id });
     };
-    const command = () => {
+    const command = (changes: Changes<Schedule | undefined, Draft>) => {
+        const { draft } = changes;
+        const { id, queue, body, time_zone } = draft;
+        const changed = pathsOf(changes);
         const flags = {
             queue: `--queue=${queue}`,
             cron: `--cron=${draft.cron}`,
@@ -73,48 +73,59 @@ export function EditSchedule({ schedule }: { schedule?: Schedule }) {
         return changed.includes("body") ? piped(body, line) : line;
     };
     return (
-        <Action
+        <Edit
             label={schedule ? "Edit…" : "New schedule"}
-            submit="Save"
             icon={schedule ? Pencil : Plus}
             variant={schedule ? undefined : "primary"}
             scope="manage=schedules"
-            onOpen={reset}
+            record={schedule}
+            read={schedule && (() => readSchedule(schedule.name))}
+            draftOf={draftOf}
             command={command}
-            run={save}
+            save={save}
         >
-            <Columns>
-                <TextField required label="Name" disabled={Boolean(schedule)} {...field("id")} />
-                <TextField required label="Queue" {...field("queue")} />
-            </Columns>
-            <Segmented label="Timing" options={KINDS} {...field("kind")} />
-            {kind === "cron" && (
-                <Columns>
-                    <TextField
-                        mono
-                        required
-                        label="Expression"
-                        hint="Minute, hour, day, month, weekday"
-                        {...field("cron")}
-                    />
-                    <TextField required label="Time zone" {...field("time_zone")} />
-                </Columns>
+            {({ draft: { kind }, bind }) => (
+                <>
+                    <Columns>
+                        <TextField required label="Name" disabled={Boolean(schedule)} {...bind("id")} />
+                        <TextField required label="Queue" {...bind("queue")} />
+                    </Columns>
+                    <Segmented label="Timing" options={KINDS} {...bind("kind")} />
+                    {kind === "cron" && (
+                        <Columns>
+                            <TextField
+                                mono
+                                required
+                                label="Expression"
+                                hint="Minute, hour, day, month, weekday"
+                                {...bind("cron")}
+                            />
+                            <TextField required label="Time zone" {...bind("time_zone")} />
+                        </Columns>
+                    )}
+                    {kind === "interval" && (
+                        <TextField
+                            required
+                            type="number"
+                            min={1}
+                            step="any"
+                            label="Seconds between runs"
+                            {...bind("interval")}
+                        />
+                    )}
+                    {kind === "time" && (
+                        <TextField
+                            required
+                            type="datetime-local"
+                            step={1}
+                            label={`Time (${browserZone()})`}
+                            {...bind("time")}
+                        />
+                    )}
+                    <ValueEditor label="Body" rows={4} {...bind("body")} />
+                </>
             )}
-            {kind === "interval" && (
-                <TextField
-                    required
-                    type="number"
-                    min={1}
-                    step="any"
-                    label="Seconds between runs"
-                    {...field("interval")}
-                />
-            )}
-            {kind === "time" && (
-                <TextField required type="datetime-local" step={1} label={`Time (${zoneName()})`} {...field("time")} />
-            )}
-            <ValueEditor label="Body" rows={4} {...field("body")} />
-        </Action>
+        </Edit>
     );
 }
 
@@ -128,7 +139,7 @@ function draftOf({ name = "", settings }: Partial<Schedule> = {}) {
         cron: timing?.case === "cron" ? timing.value : "0 9 * * *",
         interval: timing?.case === "interval" ? String(toMs(timing.value) / 1000) : "3600",
         time: timing?.case === "time" ? formatDateTime(timing.value).replace(" ", "T") : "",
-        time_zone: settings ? settings.timeZone || "UTC" : Intl.DateTimeFormat().resolvedOptions().timeZone,
+        time_zone: settings ? settings.timeZone || "UTC" : browserZone(),
         body: settings?.body ?? bytesOf(""),
     };
 }

@@ -17,13 +17,14 @@ import {
     usePages,
     useParam,
     useRoom,
-    zoneName,
+    browserZone,
 } from "../../data";
 import {
     Action,
     Ago,
     Badge,
     Card,
+    Change,
     type Column,
     Empty,
     Facts,
@@ -39,7 +40,7 @@ import {
     ValueView,
 } from "../../ui";
 import { AbsentWorker } from "../records/AbsentWorker";
-import { EditSchedule } from "./EditSchedule";
+import { EditSchedule, readSchedule } from "./EditSchedule";
 
 /** A run shows as a change of its queue. Changes of settings cause no event. */
 const CURRENT: ReadOptions = { live: ["queues"], everyMs: 2000 };
@@ -123,29 +124,33 @@ function SchedulePanel({ id, onClose }: { id: string; onClose(): void }) {
         scope: "manage=schedules",
         command: cli("schedules", verb, operands(room, id)),
     });
+    const stored = { record: schedule!, read: () => readSchedule(name) };
     const footer = schedule && (
         <>
             <span className="grow">
                 <Menu label="Schedule actions">
                     <EditSchedule schedule={schedule} />
-                    <Action
+                    <Change
                         label={paused ? "Resume" : "Pause"}
                         icon={paused ? Play : Pause}
                         {...shared(paused ? "resume" : "pause")}
-                        run={() =>
+                        {...stored}
+                        run={({ etag }) =>
                             raw.updateSchedule({
                                 name,
+                                etag,
                                 settings: { paused: !paused },
                                 updateMask: { paths: ["paused"] },
                             })
                         }
                     />
-                    <Action
+                    <Change
                         label="Delete…"
                         icon={Trash2}
                         {...shared("delete")}
                         loses={`${id} and the record of its runs are lost. Items that it has sent stay.`}
-                        run={() => raw.deleteSchedule({ name }).then(onClose)}
+                        {...stored}
+                        run={({ etag }) => raw.deleteSchedule({ name, etag }).then(onClose)}
                     />
                 </Menu>
             </span>
@@ -173,7 +178,7 @@ function SchedulePanel({ id, onClose }: { id: string; onClose(): void }) {
                                 }}
                             />
                             <ValueView title="Body" value={settings.body} headers={settings.headers} fileName={id} />
-                            <Section title="Next runs" note={nextRuns.length > 0 ? zoneName() : "None"}>
+                            <Section title="Next runs" note={nextRuns.length > 0 ? browserZone() : "None"}>
                                 {nextRuns.map(({ scheduleTime }, index) => (
                                     <div key={index} className="inline">
                                         <Icon icon={CalendarClock} />

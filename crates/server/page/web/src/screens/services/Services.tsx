@@ -2,10 +2,10 @@
 
 import { ListServicesRequest_View as View, type Service, ServiceStatus_State as State } from "conclave-client/api";
 import { Box, CircleAlert, Clock, Pause, Pencil, Play, Plus, RotateCcw, Trash2 } from "lucide-react";
-import { useState } from "react";
 
 import {
     type Time,
+    address,
     cli,
     formatDateTime,
     formatNumber,
@@ -25,7 +25,10 @@ import {
     Ago,
     Badge,
     Card,
+    Change,
+    type Changes,
     type Column,
+    Edit,
     Empty,
     ErrorNote,
     Facts,
@@ -37,6 +40,7 @@ import {
     Split,
     Table,
     TextArea,
+    TextField,
     ValueView,
 } from "../../ui";
 import { ContainerLog } from "../logs/ContainerLog";
@@ -53,7 +57,8 @@ container:
 `;
 const idOf = (service: Service) => shortName(service.name);
 const roomOf = (service: Service) => service.name.split("/")[1]!;
-const deployCommand = (room: string, spec: string) => piped(spec, cli("services", "deploy", room, "/dev/stdin"));
+const deployCommand = (room: string, spec: string, flags: (string | false)[] = []) =>
+    piped(spec, cli("services", "deploy", flags, room, "/dev/stdin"));
 const COLUMNS: Column<Service>[] = [
     {
         title: "Service",
@@ -126,23 +131,26 @@ function ServicePanel({ service, onClose }: { service: Service; onClose(): void 
         scope: SCOPE,
         command: cli("services", verb, operands(owner, id)),
     });
+    const stored = { record: service, read: () => readService(name) };
     const footer = (
         <>
             <span className="grow">
                 <Menu label="Service actions">
                     {spec && <Deploy service={service} />}
-                    <Action
+                    <Change
                         label={(paused ? "Resume" : "Pause") + where}
                         icon={paused ? Play : Pause}
                         {...shared(paused ? "resume" : "pause")}
-                        run={() => raw.updateService({ name, paused: !paused })}
+                        {...stored}
+                        run={({ etag }) => raw.updateService({ name, etag, paused: !paused })}
                     />
-                    <Action
+                    <Change
                         label="Delete…"
                         icon={Trash2}
                         {...shared("delete")}
                         loses={`${title} stops${where}. Its spec and its log are lost.`}
-                        run={() => raw.deleteService({ name }).then(onClose)}
+                        {...stored}
+                        run={({ etag }) => raw.deleteService({ name, etag }).then(onClose)}
                     />
                 </Menu>
             </span>
@@ -180,42 +188,71 @@ function ServicePanel({ service, onClose }: { service: Service; onClose(): void 
     );
 }
 
+async function readService(name: string): Promise<Service | undefined> {
+    return (await raw.getService({ name })).service;
+}
+
+function draftOf(service?: Service) {
+    return { text: service ? indentJson(service.spec) : EXAMPLE, gatewayUrl: service?.gatewayUrl ?? address };
+}
+
+type ServiceChanges = Changes<Service | undefined, ReturnType<typeof draftOf>>;
+
+const isExternal = (spec: string) => /\bexternal["']?\s*:/.test(spec);
+
+/** A new name in the spec renames the service, unless another service has that name. */
 function Deploy({ service }: { service?: Service }) {
     const { room } = useRoom();
     const owner = service ? roomOf(service) : room;
-    const [text, setText] = useState("");
-    const deploy = async () => {
-        const created = await raw.createService({
-            parent: `rooms/${owner}`,
-            source: { text },
-            replace: Boolean(service),
-            paused: service?.paused,
-            gatewayUrl: service?.gatewayUrl,
-        });
-        setParams({ service: idOf(created.service!) });
+    const deploy = async ({ seen, draft, changed }: ServiceChanges) => {
+        const source = !seen || changed.includes("text") ? { text: draft.text } : undefined;
+        const gatewayUrl = isExternal(draft.text) ? draft.gatewayUrl : "";
+        const saved = await (seen
+            ? raw.updateService({ name: seen.name, etag: seen.etag, source, gatewayUrl })
+            : raw.createService({ parent: `rooms/${owner}`, source, gatewayUrl }));
+        setParams({ service: idOf(saved.service!) });
     };
+    const command = ({ seen, draft: { text, gatewayUrl } }: ServiceChanges) =>
+        deployCommand(owner, text, [
+            !seen && "--if-absent",
+            isExternal(text) && gatewayUrl !== "" && `--gateway-url=${gatewayUrl}`,
+        ]);
     return (
-        <Action
+        <Edit
             wide
-            label={service ? "Edit spec…" : "New service"}
+            {...(service
+                ? { label: "Edit spec…", icon: Pencil, read: () => readService(service.name) }
+                : { label: "New service", icon: Plus, variant: "primary" })}
             submit="Deploy"
-            icon={service ? Pencil : Plus}
-            variant={service ? undefined : "primary"}
             scope={SCOPE}
-            onOpen={() => setText(service ? indentJson(service.spec) : EXAMPLE)}
-            command={deployCommand(owner, text)}
-            run={deploy}
+            record={service}
+            draftOf={draftOf}
+            command={command}
+            save={deploy}
         >
-            <TextArea
-                mono
-                required
-                rows={14}
-                label="Spec"
-                hint="YAML or JSON. A changed spec restarts its service."
-                value={text}
-                onChange={setText}
-            />
-        </Action>
+            {({ draft, bind }) => (
+                <>
+                    <TextArea
+                        mono
+                        required
+                        rows={14}
+                        label="Spec"
+                        hint="YAML or JSON. A changed spec restarts its service."
+                        {...bind("text")}
+                    />
+                    {isExternal(draft.text) && (
+                        <TextField
+                            mono
+                            required
+                            type="url"
+                            label="Address of Conclave"
+                            hint="The external service reaches the room there."
+                            {...bind("gatewayUrl")}
+                        />
+                    )}
+                </>
+            )}
+        </Edit>
     );
 }
 

@@ -32,6 +32,7 @@ export function Export() {
             label="Export"
             icon={Download}
             scope="admin"
+            isCancellable
             onOpen={() => setSize(0)}
             run={run}
             command={cli("rooms", "export", room, `${room}.room`, secrets && "--secrets")}

@@ -1,12 +1,22 @@
 // The limits of a room's state, files and messages, and its quota.
 
+import type { Room } from "conclave-client/api";
 import { Pencil } from "lucide-react";
-import { useState } from "react";
 
 import { type Read, type ResponseOf, can, cli, formatDuration, raw, useCall, useRoom } from "../../data";
-import { Action, Card, Loaded, Meter, Row, Select } from "../../ui";
+import { Card, type Changes, Edit, Loaded, Meter, Row, Select } from "../../ui";
 import { POLLED, projectName } from "../access/grants";
-import { type Amounts, type Labels, formatAmount, shareOf, toneOfShare, useLimitFields } from "../access/limits";
+import {
+    type Amounts,
+    type Labels,
+    changedLimits,
+    formatAmount,
+    limitFields,
+    limitFlags,
+    limitTexts,
+    shareOf,
+    toneOfShare,
+} from "../access/limits";
 import { OF_ROOMS, SetQuota, limitOf } from "../access/Quotas";
 
 const STATE = {
@@ -18,24 +28,30 @@ const STATE = {
 const FILES = { maxFiles: "Files", maxEmbeddedBytes: "Size on the hosts", maxObjectBytes: "Size in the object store" };
 const MESSAGES = { maxMessages: "Messages", maxMessageBytes: "Size" };
 const AGES_IN_SECONDS = [1, 24, 168, 720, 8760].map((hours) => String(hours * 3600));
-const EDIT = { label: "Edit", submit: "Save", icon: Pencil, small: true, scope: "rooms.write", done: "Limits saved" };
-const REQUIRED = { required: true };
+const EDIT = { label: "Edit", icon: Pencil, small: true, scope: "rooms.write", done: "Limits saved" };
 
 export function StateLimits() {
     const { room, parent } = useRoom();
     const read = useCall("describeState", { parent }, can("state.read") ? { ...POLLED, live: ["state"] } : {});
-    const form = useLimitFields(STATE, read.data?.limits, REQUIRED);
-    const edit = (
-        <Action
+    const edit = read.data && (
+        <Edit
             {...EDIT}
             title="Limits of state"
-            onOpen={form.reset}
-            command={() => cli("room", "state", "limits", room, form.flags())}
-            run={() => raw.updateStateLimits({ parent, limits: form.amounts() })}
+            record={read.data.limits}
+            read={async () => (await raw.describeState({ parent })).limits}
+            draftOf={(limits) => limitTexts(STATE, limits)}
+            command={(changes) => cli("room", "state", "limits", room, limitFlags(STATE, changes))}
+            save={(changes) => raw.updateStateLimits({ parent, limits: changedLimits(STATE, changes) })}
         >
-            {form.fields}
-            <div className="muted">Lower limits delete no entries, but the oldest changes leave the history.</div>
-        </Action>
+            {(form) => (
+                <>
+                    {limitFields(STATE, form)}
+                    <div className="muted">
+                        Lower limits delete no entries, but the oldest changes leave the history.
+                    </div>
+                </>
+            )}
+        </Edit>
     );
     return (
         <Card title="Limits of state" actions={edit}>
@@ -55,17 +71,18 @@ export function StateLimits() {
 export function FileLimits() {
     const { room, parent } = useRoom();
     const read = useCall("describeFiles", { parent }, can("files.read") ? { ...POLLED, live: ["files"] } : {});
-    const form = useLimitFields(FILES, read.data?.limits, REQUIRED);
-    const edit = (
-        <Action
+    const edit = read.data && (
+        <Edit
             {...EDIT}
             title="Limits of files"
-            onOpen={form.reset}
-            command={() => cli("room", "files", "limits", room, form.flags())}
-            run={() => raw.updateFileLimits({ parent, limits: form.amounts() })}
+            record={read.data.limits}
+            read={async () => (await raw.describeFiles({ parent })).limits}
+            draftOf={(limits) => limitTexts(FILES, limits)}
+            command={(changes) => cli("room", "files", "limits", room, limitFlags(FILES, changes))}
+            save={(changes) => raw.updateFileLimits({ parent, limits: changedLimits(FILES, changes) })}
         >
-            {form.fields}
-        </Action>
+            {(form) => limitFields(FILES, form)}
+        </Edit>
     );
     return (
         <Card title="Limits of files" actions={edit}>
@@ -86,48 +103,60 @@ export function FileLimits() {
     );
 }
 
+function retentionDraft({ messageRetention }: Room) {
+    const { maxMessages, maxBytes, maxAge } = messageRetention ?? {};
+    return { ...limitTexts(MESSAGES, { maxMessages, maxMessageBytes: maxBytes }), seconds: `${maxAge?.seconds ?? ""}` };
+}
+
+function saveRetention(changes: Changes<Room, ReturnType<typeof retentionDraft>>) {
+    const { name, etag, messageRetention: old } = changes.seen;
+    const { maxMessages = old?.maxMessages, maxMessageBytes = old?.maxBytes } = changedLimits(MESSAGES, changes);
+    const { seconds } = changes.draft;
+    const chosenAge = seconds ? { seconds: BigInt(seconds) } : undefined;
+    const maxAge = changes.changed.includes("seconds") ? chosenAge : old?.maxAge;
+    const messageRetention = { maxMessages, maxBytes: maxMessageBytes, maxAge };
+    return raw.updateRoom({ name, etag, updateMask: { paths: ["message_retention"] }, messageRetention });
+}
+
 export function Retention({ read }: { read: Read<ResponseOf<"getRoom">> }) {
     const { room, parent } = useRoom();
     const { maxMessages, maxBytes, maxAge } = read.data?.room?.messageRetention ?? {};
     const limits = { maxMessages, maxMessageBytes: maxBytes };
-    const form = useLimitFields(MESSAGES, limits, REQUIRED);
-    const [seconds, setSeconds] = useState("");
-    const ages = [...new Set(["", ...AGES_IN_SECONDS, seconds])].map((id) => ({
-        id,
-        label: id ? formatDuration(Number(id) * 1000) : "No limit",
-    }));
-    const reset = () => {
-        form.reset();
-        setSeconds(`${maxAge?.seconds ?? ""}`);
-    };
-    const save = () => {
-        const { maxMessages, maxMessageBytes } = form.amounts();
-        const messageRetention = {
-            maxMessages,
-            maxBytes: maxMessageBytes,
-            maxAge: seconds ? { seconds: BigInt(seconds) } : undefined,
-        };
-        return raw.updateRoom({ name: parent, updateMask: { paths: ["message_retention"] }, messageRetention });
-    };
-    const edit = (
-        <Action
+    const ages = (own: string) =>
+        [...new Set(["", ...AGES_IN_SECONDS, own])].map((id) => ({
+            id,
+            label: id ? formatDuration(Number(id) * 1000) : "No limit",
+        }));
+    const edit = read.data?.room && (
+        <Edit
             {...EDIT}
             title="Messages kept"
-            onOpen={reset}
-            run={save}
-            command={() =>
-                cli("rooms", "update", room, form.flags(), seconds !== "" && `--max-message-age=${seconds}s`)
+            record={read.data.room}
+            read={async () => (await raw.getRoom({ name: parent })).room}
+            draftOf={retentionDraft}
+            save={saveRetention}
+            command={(changes, { seconds } = changes.draft) =>
+                cli(
+                    "rooms",
+                    "update",
+                    room,
+                    limitFlags(MESSAGES, changes),
+                    seconds !== "" && `--max-message-age=${seconds}s`,
+                )
             }
         >
-            {form.fields}
-            <Select
-                label="Age"
-                hint="The oldest messages beyond any of these limits are deleted for good."
-                options={ages}
-                value={seconds}
-                onChange={setSeconds}
-            />
-        </Action>
+            {(form) => (
+                <>
+                    {limitFields(MESSAGES, form)}
+                    <Select
+                        label="Age"
+                        hint="The oldest messages beyond any of these limits are deleted for good."
+                        options={ages(retentionDraft(form.seen).seconds)}
+                        {...form.bind("seconds")}
+                    />
+                </>
+            )}
+        </Edit>
     );
     return (
         <Card title="Messages kept" actions={edit}>

@@ -4,8 +4,8 @@ import type { Secret } from "conclave-client/api";
 import { LockKeyhole, Pencil, Plus, Trash2 } from "lucide-react";
 
 import { bytesOf, can, cli, raw, shortName, useCall, useRoom } from "../../data";
-import { Action, Ago, Card, type Column, Empty, Menu, Table, TextArea, TextField } from "../../ui";
-import { POLLED, useDraft } from "../access/grants";
+import { Ago, Card, Change, type Column, Edit, Empty, Menu, Table, TextArea, TextField } from "../../ui";
+import { POLLED } from "../access/grants";
 
 export function Secrets() {
     const { room, parent } = useRoom();
@@ -13,14 +13,16 @@ export function Secrets() {
     const menu = (secret: Secret, name = shortName(secret.name)) => (
         <Menu label={`Actions for ${name}`} variant="quiet" small>
             <PutSecret present={secret} />
-            <Action
+            <Change
                 label="Delete…"
                 icon={Trash2}
                 scope={`secrets=${name}`}
                 done="Secret deleted"
                 loses={`The value of ${name} is lost. Secrets have no history.`}
                 command={cli("room", "secrets", "delete", room, "--", name)}
-                run={() => raw.deleteSecret({ name: secret.name })}
+                record={secret}
+                read={() => describeSecret(parent, name)}
+                run={({ version }) => raw.deleteSecret({ name: secret.name, ifVersion: version })}
             />
         </Menu>
     );
@@ -60,36 +62,55 @@ export function Secrets() {
     );
 }
 
+/** GetSecret would also send the value. */
+async function describeSecret(parent: string, name: string): Promise<Secret | undefined> {
+    return (await raw.listSecrets({ parent })).secrets.find((secret) => shortName(secret.name) === name);
+}
+
 function PutSecret({ present }: { present?: Secret }) {
     const { room, parent } = useRoom();
-    const { draft, bind, reset } = useDraft({
-        name: shortName(present?.name ?? ""),
-        value: "",
-        ifVersion: present?.version ?? 0n,
-    });
-    const { name, value, ifVersion } = draft;
+    const look = present
+        ? ({
+              label: "Replace…",
+              submit: "Replace",
+              icon: Pencil,
+              loses: "The old value is lost.",
+              variant: "quiet",
+          } as const)
+        : { label: "Add secret", submit: "Add secret", icon: Plus };
     return (
-        <Action
-            {...(present
-                ? { label: "Replace…", icon: Pencil, loses: "The old value is lost.", variant: "quiet" }
-                : { label: "Add secret", icon: Plus })}
-            scope={present ? `secrets=${name}` : "secrets"}
+        <Edit
+            {...look}
+            creates
+            scope={present ? `secrets=${shortName(present.name)}` : "secrets"}
             done="Secret saved"
-            onOpen={reset}
-            command={cli("room", "secrets", "put", room, `--if-version=${ifVersion}`, "--file=-", "--", name)}
-            run={() =>
-                raw.putSecret({ name: `${parent}/secrets/${name}`, value: bytesOf(value), ifVersion }).then(reset)
+            record={present}
+            draftOf={(secret) => ({ name: shortName(secret?.name ?? ""), value: "" })}
+            read={({ name }) => describeSecret(parent, name)}
+            command={({ seen, draft }) =>
+                cli("room", "secrets", "put", room, `--if-version=${seen?.version ?? 0}`, "--file=-", "--", draft.name)
+            }
+            save={({ seen, draft: { name, value } }) =>
+                raw.putSecret({
+                    name: `${parent}/secrets/${name}`,
+                    value: bytesOf(value),
+                    ifVersion: seen?.version ?? 0n,
+                })
             }
         >
-            <TextField label="Name" mono required disabled={Boolean(present)} {...bind("name")} />
-            <TextArea
-                label="Value"
-                mono
-                required
-                autoComplete="off"
-                hint="The copied command reads the value from standard input."
-                {...bind("value")}
-            />
-        </Action>
+            {({ bind }) => (
+                <>
+                    <TextField label="Name" mono required disabled={Boolean(present)} {...bind("name")} />
+                    <TextArea
+                        label="Value"
+                        mono
+                        required
+                        autoComplete="off"
+                        hint="The copied command reads the value from standard input."
+                        {...bind("value")}
+                    />
+                </>
+            )}
+        </Edit>
     );
 }

@@ -1,7 +1,6 @@
 // A room's limits and secrets, and the actions on the room as a whole.
 
 import { TrashKind } from "conclave-client/api";
-import { useState } from "react";
 
 import { cli, formatDateTime, navigate, paths, raw, useCall, usePins, useRoom } from "../../data";
 import { Card, Columns, Facts, Loaded, Section, Stack } from "../../ui";
@@ -16,8 +15,7 @@ export default function Settings() {
     const { room, parent } = useRoom();
     const pins = usePins();
     const read = useCall("getRoom", { name: parent }, POLLED);
-    const { etag, locked = false } = read.data?.room ?? {};
-    const [seenEtag, setSeenEtag] = useState(etag);
+    const { locked = false } = read.data?.room ?? {};
     const leave = () => {
         if (pins.isPinned("room", room)) pins.toggle("room", room);
         navigate(paths.project("rooms"));
@@ -31,9 +29,10 @@ export default function Settings() {
                     content="with all its content, keys and secrets"
                     disabled={locked}
                     confirmName={room}
-                    onOpen={() => setSeenEtag(etag)}
+                    record={read.data?.room}
+                    read={async () => (await raw.getRoom({ name: parent })).room}
                     command={(flag) => cli("rooms", "delete", room, flag)}
-                    remove={(purge) => raw.deleteRoom({ name: parent, etag: seenEtag, purge })}
+                    remove={(purge, seen) => raw.deleteRoom({ name: parent, etag: seen?.etag, purge })}
                     onDeleted={leave}
                     onUndone={() => navigate(paths.room(room))}
                 />

@@ -19,9 +19,9 @@ import {
     useRoom,
 } from "../../data";
 import {
-    Action,
     Ago,
     Button,
+    Change,
     Diff,
     ErrorNote,
     Facts,
@@ -32,7 +32,7 @@ import {
     ValueView,
     useHeldRows,
 } from "../../ui";
-import { EditEntry } from "./EditEntry";
+import { EditEntry, conditionOf } from "./EditEntry";
 import { readEntry } from "./entries";
 
 const CHANGES_PER_PAGE = 10;
@@ -42,16 +42,18 @@ export function EntryPanel({ entryKey: key, onClose }: { entryKey: string; onClo
     const read = useRead(["entry", parent, key, at], () => readEntry(parent, key, at), { live: at ? [] : ["state"] });
     const footer = read.data !== undefined && (
         <>
-            <Action
+            <Change
                 label="Delete…"
                 icon={Trash2}
                 disabled={!read.data}
                 scope={`state=${key}`}
                 loses={`The value of ${key} is lost once it leaves the room's history.`}
-                command={cli("room", "state", "delete", operands(room, key))}
-                run={() => raw.deleteEntry({ name: `${parent}/state/${key}` })}
+                command={cli("room", "state", "delete", `--if-revision=${read.data?.revision}`, operands(room, key))}
+                record={read.data ?? undefined}
+                read={async () => (await readEntry(parent, key)) ?? undefined}
+                run={(seen) => raw.deleteEntry({ name: `${parent}/state/${key}`, condition: conditionOf(seen) })}
             />
-            <EditEntry entryKey={key} entry={read.data} />
+            <EditEntry entryKey={key} entry={read.data ?? undefined} />
         </>
     );
     return (

@@ -44,7 +44,8 @@ export function DatabaseView({ database }: { database: string }) {
                 content="with all its tables"
                 confirmName={database}
                 command={(flag) => cli("room", "sql", "delete", flag, operands(room, database))}
-                remove={(purge) => raw.deleteDatabase({ name, purge })}
+                read={async () => (await raw.getDatabase({ name })).database}
+                remove={(purge, { etag }) => raw.deleteDatabase({ name, etag, purge })}
                 onDeleted={() => setParams({ database: "", table: "" })}
             />
         </>

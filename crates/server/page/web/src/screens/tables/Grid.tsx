@@ -5,18 +5,26 @@ import { type Read, preview, usePagedRead } from "../../data";
 import { type Column, Dialog, Section, Table, ValueView } from "../../ui";
 import { type Cell, FROM_TABLES, PAGE_ROWS, type Result } from "./results";
 
-const MIN_COLUMN_WIDTH = 130;
+/** Bounds of a column's width, in characters, and the pixels that one takes. */
+const MIN_CHARACTERS = 6;
+const MAX_CHARACTERS = 60;
+const CHARACTER_WIDTH = 7.3;
+/** The gap between two columns, and the padding of a row's two ends. */
+const GAP = 14;
+const PADDING = 32;
 
 export function Grid({ columns, rows, read }: Result & { read?: Read<unknown> }) {
     const [opened, setOpened] = useState<Cell[]>();
     const indexes = useMemo(() => [...rows.keys()], [rows]);
+    const widths = useMemo(() => columns.map((title, column) => widthOf(title, rows, column)), [columns, rows]);
     const drawn = columns.map((title, column): Column<number> => ({
         title,
+        width: `minmax(${widths[column]}px, ${widths[column]}fr)`,
         className: "mono",
         cell: (index) => <CellText cell={rows[index]?.[column]} />,
     }));
     return (
-        <div className="tables-grid" style={{ minWidth: columns.length * MIN_COLUMN_WIDTH }}>
+        <div className="tables-grid" style={{ minWidth: widths.reduce((sum, width) => sum + width + GAP, PADDING) }}>
             <Table
                 label="Rows"
                 read={read}
@@ -28,11 +36,11 @@ export function Grid({ columns, rows, read }: Result & { read?: Read<unknown> })
             />
             {opened && (
                 <Dialog wide title="Row" onClose={() => setOpened(undefined)}>
-                    {opened.map(({ text }, index) =>
+                    {opened.map(({ text, bytes }, index) =>
                         text === null ? (
                             <Section key={index} title={columns[index]} note="NULL" />
                         ) : (
-                            <ValueView key={index} title={columns[index]} value={text} />
+                            <ValueView key={index} title={columns[index]} value={bytes ?? text} />
                         ),
                     )}
                 </Dialog>
@@ -57,6 +65,12 @@ export function PagedGrid({
     };
     const read = usePagedRead(["rows", ...source], readAt, (page) => page.rows, { ...FROM_TABLES, everyMs });
     return <Grid columns={read.data?.[0]?.columns ?? []} rows={read.rows} read={read} />;
+}
+
+function widthOf(title: string, rows: Cell[][], column: number): number {
+    const least = Math.max(MIN_CHARACTERS, title.length + 1);
+    const longest = rows.reduce((longest, row) => Math.max(longest, row[column]?.text?.length ?? 0), least);
+    return Math.ceil(CHARACTER_WIDTH * Math.min(MAX_CHARACTERS, longest));
 }
 
 function CellText({ cell }: { cell?: Cell }) {

@@ -3,7 +3,7 @@
 import { Download, Pencil, Play } from "lucide-react";
 import { useState } from "react";
 
-import { cli, download, operands, plural, useParam, useRoom } from "../../data";
+import { cli, download, operands, plural, useKept, useParam, useRoom } from "../../data";
 import { Action, Button, Code, CopyCommand, ErrorNote, TextArea, useWrite } from "../../ui";
 import { Grid } from "./Grid";
 import { type Result, csvOf, queryDatabase, queryTables } from "./results";
@@ -11,17 +11,27 @@ import { type Result, csvOf, queryDatabase, queryTables } from "./results";
 /** A longer statement stays out of the address. */
 const MAX_LINKED_LENGTH = 2000;
 
-export function Sql({ database, namespace = "", example }: { database?: string; namespace?: string; example: string }) {
+export function Sql({ database, table, example }: { database?: string; table?: string; example: string }) {
+    const namespace = table?.split("/").slice(0, -1).join("/") ?? "";
     const { room, parent } = useRoom();
     const [linked, setLinked] = useParam("sql", "", { replace: true });
-    const [sql = linked || example, setSql] = useState<string>();
+    // A statement that has run is in the address, and needs no warning.
+    const [kept, keep] = useKept("sql", parent, database ?? "", table ?? "");
+    const [sql = kept || linked || example, setSql] = useState<string>();
+    const type = (text: string) => {
+        setSql(text);
+        keep(text);
+    };
     const [result, setResult] = useState<Result>();
     const [error, setError] = useState<unknown>();
     const query = useWrite(setError);
+    const saving = useWrite(setError);
     const run = async ({ readOnly }: { readOnly: boolean }) => {
         setError(undefined);
         setResult(undefined);
+        setSql(sql);
         setLinked(sql.length <= MAX_LINKED_LENGTH ? sql : "");
+        if (sql.length <= MAX_LINKED_LENGTH) keep("");
         setResult(
             await (database
                 ? queryDatabase(parent, database, sql, readOnly)
@@ -40,7 +50,7 @@ export function Sql({ database, namespace = "", example }: { database?: string; 
                     mono
                     label="SQL"
                     value={sql}
-                    onChange={setSql}
+                    onChange={type}
                     onKeyDown={({ key, ctrlKey, metaKey }) => key === "Enter" && (ctrlKey || metaKey) && read()}
                 />
                 <ErrorNote error={error} />
@@ -49,8 +59,12 @@ export function Sql({ database, namespace = "", example }: { database?: string; 
                         {query.isRunning ? "Running…" : result ? summaryOf(result) : "Ctrl Enter runs a query."}
                     </span>
                     {result?.rows[0] && (
-                        <Button icon={Download} onClick={() => download("result.csv", csvOf(result))}>
-                            CSV
+                        <Button
+                            icon={Download}
+                            disabled={saving.isRunning}
+                            onClick={() => saving.run(() => save(result))}
+                        >
+                            {result.readAll ? "CSV of all rows" : result.isCut ? "CSV of these rows" : "CSV"}
                         </Button>
                     )}
                     <CopyCommand command={command} />
@@ -76,6 +90,10 @@ export function Sql({ database, namespace = "", example }: { database?: string; 
             {result?.rows[0] && <Grid {...result} />}
         </>
     );
+}
+
+async function save(result: Result): Promise<void> {
+    download("result.csv", csvOf((await result.readAll?.()) ?? result));
 }
 
 function summaryOf({ rows, changes, isCut }: Result): string {

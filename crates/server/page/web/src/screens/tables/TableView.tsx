@@ -70,7 +70,8 @@ export function TableView({ table }: { table: string }) {
             content="with all its rows and versions"
             confirmName={table}
             command={(flag) => cli("room", "table", "drop", flag, operands(room, table))}
-            remove={(purge) => raw.deleteTable({ name, purge })}
+            read={async () => (await raw.getTable({ name })).table}
+            remove={(purge, { etag }) => raw.deleteTable({ name, etag, purge })}
             onDeleted={() => setParams({ table: "", version: "" })}
         />
     );
@@ -105,12 +106,7 @@ export function TableView({ table }: { table: string }) {
             {view === "rows" && (
                 <PagedGrid source={[name, version]} readPage={(offset) => readTable(parent, table, version, offset)} />
             )}
-            {view === "sql" && (
-                <Sql
-                    namespace={segments.slice(0, -1).join("/")}
-                    example={`SELECT * FROM ${quoted(segments.at(-1)!)} LIMIT 100`}
-                />
-            )}
+            {view === "sql" && <Sql table={table} example={`SELECT * FROM ${quoted(segments.at(-1)!)} LIMIT 100`} />}
             {view === "columns" && (
                 <Table
                     label="Columns"

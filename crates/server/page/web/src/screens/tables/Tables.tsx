@@ -1,7 +1,7 @@
 // A room's tables and SQL databases, beside the open one.
 
 import { Database, type LucideIcon, Plus, Table2 } from "lucide-react";
-import { useEffect, useState } from "react";
+import { useState } from "react";
 
 import {
     type Params,
@@ -32,6 +32,7 @@ import {
     TextField,
 } from "../../ui";
 import { DatabaseView } from "./DatabaseView";
+import { useFirstChoice } from "./firstChoice";
 import { FROM_TABLES } from "./results";
 import { TableView } from "./TableView";
 import "./tables.css";
@@ -69,13 +70,9 @@ export default function Tables() {
     });
     const [table] = useParam("table");
     const [database] = useParam("database");
-    // The first choice enters the address, so that a new table cannot replace it.
-    useEffect(() => {
-        if (table || database || tables.isFetching || databases.isFetching) return;
-        setParams(tables.rows[0] ? { table: keyOf(tables.rows[0]) } : { database: keyOf(databases.rows[0]) }, {
-            replace: true,
-        });
-    });
+    const first = tables.rows[0] ? { table: keyOf(tables.rows[0]) } : { database: keyOf(databases.rows[0]) };
+    const isRead = !tables.isFetching && !databases.isFetching;
+    useFirstChoice(Boolean(table || database), isRead && first, "listTables", "listDatabases");
     const error = tables.error ?? databases.error;
     if (absentService(error) && !tables.data && !databases.data)
         return (

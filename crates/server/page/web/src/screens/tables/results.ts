@@ -9,6 +9,8 @@ export interface Cell {
     /** `null` for SQL's NULL. */
     text: string | null;
     isNumber: boolean;
+    /** Set for a binary value, whose text is hexadecimal. */
+    bytes?: Uint8Array;
 }
 
 export interface Result {
@@ -18,6 +20,8 @@ export interface Result {
     changes?: bigint;
     /** True if further rows were left out. */
     isCut?: boolean;
+    /** Runs the query again, without a limit. Set if it is cut, and has written nothing. */
+    readAll?: () => Promise<Result>;
 }
 
 /** The option of each read that a table server answers. */
@@ -25,6 +29,8 @@ export const FROM_TABLES = { service: "TABLES_UNAVAILABLE" } as const;
 export const PAGE_ROWS = 200;
 /** No further part of a result is read after this many rows. */
 const MAX_ROWS = 10_000;
+/** Gives the 32-bit float 19.99 as that, and not as 19.989999771118164. */
+const FORMAT = "records;float32=decimal";
 
 /** Reads the page of a table's version that starts at the row `offset`. */
 export async function readTable(parent: string, table: string, version: bigint, offset: number): Promise<Result> {
@@ -33,22 +39,37 @@ export async function readTable(parent: string, table: string, version: bigint, 
         version,
         offset: BigInt(offset),
         limit: BigInt(PAGE_ROWS),
-        format: "records",
+        format: FORMAT,
     };
     return readRecords(parent, (await raw.searchTable(request)).rows!);
 }
 
-export async function queryTables(parent: string, namespace: string, sql: string, readOnly: boolean): Promise<Result> {
-    const { rows, rowCount } = await raw.queryTables({ parent, namespace, sql, readOnly, format: "records" });
-    return rows ? readRecords(parent, rows) : { columns: [], rows: [], changes: rowCount };
+export function queryTables(parent: string, namespace: string, sql: string, readOnly: boolean): Promise<Result> {
+    return bounded(readOnly, async (maxRows) => {
+        const { rows, rowCount } = await raw.queryTables({ parent, namespace, sql, readOnly, format: FORMAT });
+        return rows ? readRecords(parent, rows, maxRows) : { columns: [], rows: [], changes: rowCount };
+    });
 }
 
-export async function queryDatabase(parent: string, database: string, sql: string, readOnly = true): Promise<Result> {
+export function queryDatabase(parent: string, database: string, sql: string, readOnly = true): Promise<Result> {
+    return bounded(readOnly, (maxRows) => execute(parent, database, { sql, readOnly, maxRows }));
+}
+
+async function bounded(readOnly: boolean, read: (maxRows: number) => Promise<Result>): Promise<Result> {
+    const result = await read(MAX_ROWS);
+    return result.isCut && readOnly ? { ...result, readAll: () => read(Infinity) } : result;
+}
+
+async function execute(
+    parent: string,
+    database: string,
+    { sql, readOnly, maxRows }: { sql: string; readOnly: boolean; maxRows: number },
+): Promise<Result> {
     const name = `${parent}/databases/${database}`;
     const { columns, rows, spool, changes } = (await raw.executeSql({ name, statements: [{ sql }], readOnly }))
         .results[0]!;
     let isCut = spool !== "";
-    for (let index = 0; isCut && rows.length < MAX_ROWS; index++) {
+    for (let index = 0; isCut && rows.length < maxRows; index++) {
         const page = await raw.readSqlRows({ name, spool, index });
         for (const row of page.rows) rows.push(row);
         isCut = page.more;
@@ -74,12 +95,16 @@ export function csvOf({ columns, rows }: Result): string {
     return `${lines.join("\n")}\n`;
 }
 
-async function readRecords(parent: string, { data, spool, partSizes, rowCount }: TableData): Promise<Result> {
+async function readRecords(
+    parent: string,
+    { data, spool, partSizes, rowCount }: TableData,
+    maxRows = MAX_ROWS,
+): Promise<Result> {
     const result: Result = { columns: [], rows: [] };
     let unread = new Blob([data.slice()]);
     let index = 0;
     for (const size of partSizes) {
-        if (result.rows.length >= MAX_ROWS) break;
+        if (result.rows.length >= maxRows) break;
         // The spool's chunks do not end where the parts do.
         while (unread.size < size) {
             const chunk = await raw.readSpool({ parent, spool, index: index++ });
@@ -103,7 +128,8 @@ function discard(parent: string, spool: string): void {
 function cellOf(value?: TableValue | SqlValue): Cell {
     const kind = value?.kind;
     const text = !kind?.case ? null : typeof kind.value === "string" ? kind.value : literalOf(value);
-    return { text, isNumber: kind?.case === "integer" || kind?.case === "real" };
+    const bytes = kind?.value instanceof Uint8Array ? kind.value : undefined;
+    return { text, bytes, isNumber: kind?.case === "integer" || kind?.case === "real" };
 }
 
 function literalOf(value?: TableValue | SqlValue): string {

@@ -5,7 +5,7 @@ import { Brain, ListTree, Pencil, Plus, Trash2 } from "lucide-react";
 import { useState } from "react";
 
 import { formatAgo, paths, setParams, useRead } from "../../data";
-import { Action, Button, Code, Facts, Panel, Section, TextArea, TextField } from "../../ui";
+import { Action, Button, Change, Code, Edit, Facts, Panel, Section, TextArea, TextField, editedFields } from "../../ui";
 import { mesh, meshRequest, startCommand } from "./commands";
 import { Member, NAME_FIELD, Status, numberOf } from "./marks";
 import { useTeam } from "./openTeam";
@@ -17,28 +17,35 @@ export function AgentPanel({ agent }: { agent: TeamAgent }) {
         enabled: isPerson,
         keep: true,
     });
-    const [draft, setDraft] = useState({ role, launch_prompt: "" });
+    const read = async () => {
+        const { role, launch_prompt = "" } = await api.agent(name);
+        return { role, launch_prompt };
+    };
+    const stored = { record: { role, launch_prompt: data?.launch_prompt ?? "" }, read, disabled: !data };
     const footer = isOwner && (
         <>
-            <Action
+            <Edit
                 label="Edit agent"
-                submit="Save"
                 icon={Pencil}
-                disabled={!data}
-                onOpen={() => setDraft({ role, launch_prompt: data?.launch_prompt ?? "" })}
-                command={meshRequest("PATCH", [team, "agents", name], draft)}
-                run={() => api.editAgent(name, draft)}
+                {...stored}
+                draftOf={(agent) => agent}
+                command={(changes) => meshRequest("PATCH", [team, "agents", name], editedFields(changes))}
+                save={(changes) => api.editAgent(name, editedFields(changes))}
             >
-                <TextArea label="Role" rows={2} value={draft.role} onChange={(role) => setDraft({ ...draft, role })} />
-                <TextArea
-                    label="Launch prompt"
-                    rows={8}
-                    hint="The agent reads it when it starts, and is told of this change."
-                    value={draft.launch_prompt}
-                    onChange={(launch_prompt) => setDraft({ ...draft, launch_prompt })}
-                />
-            </Action>
-            <Action
+                {({ bind }) => (
+                    <>
+                        <TextArea label="Role" rows={2} {...bind("role")} />
+                        <TextArea
+                            label="Launch prompt"
+                            rows={8}
+                            hint="The agent reads it when it starts, and is told of this change."
+                            {...bind("launch_prompt")}
+                        />
+                    </>
+                )}
+            </Edit>
+            <Change
+                {...stored}
                 label="Remove agent"
                 icon={Trash2}
                 loses={`The notes, unread messages, invites and guests of ${name} are lost. Its tasks are offered to the others.`}

@@ -6,6 +6,7 @@ import { type DragEvent, type KeyboardEvent, useMemo, useRef, useState } from "r
 
 import { formatAgo, formatNumber, plural, setParams, useParam } from "../../data";
 import { Badge, Card, Empty, Filter, Icon, List, Meter, classes, releaseRows } from "../../ui";
+import { Waiting } from "./Awaited";
 import { mesh } from "./commands";
 import { Face, STATES, matches, numberOf } from "./marks";
 import { useTeam } from "./openTeam";
@@ -138,7 +139,8 @@ export function Board({ hasFilter }: { hasFilter?: boolean }) {
 /** Orders unfinished tasks as agents take them, and closed ones newest first. */
 function compare(a: TeamTask, b: TeamTask): number {
     const byNumber = Number(a.id.slice(1)) - Number(b.id.slice(1));
-    if (a.state === "open" || a.state === "claimed") return b.priority - a.priority || byNumber;
+    if (a.state === "open" || a.state === "claimed")
+        return Number(Boolean(a.blocked_by)) - Number(Boolean(b.blocked_by)) || b.priority - a.priority || byNumber;
     return a.changed === b.changed ? -byNumber : a.changed! < b.changed! ? 1 : -1;
 }
 
@@ -156,6 +158,7 @@ function TaskCard({ task }: { task: TeamTask }) {
             ) : (
                 <Badge tone="bad">{plural(attempt, "attempt")}</Badge>
             );
+        if (task.blocked_by) return <Waiting task={task} />;
         if (isOffline) return <Badge tone="warn">Agent offline</Badge>;
         if (state === "claimed")
             return hasProgress ? `${progress}%` : attempt > 1 ? `Attempt ${attempt}` : formatAgo(task.changed, now);

@@ -145,7 +145,7 @@ function Message({
     onToggle(): void;
     onReply(): void;
 }) {
-    const { api, name, view, state, agents, unread, now, isPerson, canWrite } = useTeam();
+    const { name, view, state, agents, unread, settle, now, isPerson, canWrite } = useTeam();
     const {
         id,
         from,
@@ -156,6 +156,7 @@ function Message({
     } = post.message;
     const [isWhole, setWhole] = useState(text.length <= FOLDED_LENGTH);
     const asks = unread.some((message) => message.id === id);
+    const isHeld = id > (state.held?.after ?? Infinity) && !to.startsWith("@") && !to.includes("/");
     const lateReader = isPerson && id > state.readUpTo(to) && agents.find((agent) => agent.name === to);
     return (
         <div className={classes("teams-message", asks && "asks", post.isInThread && "threaded")}>
@@ -191,10 +192,10 @@ function Message({
                     Show all
                 </Button>
             )}
-            {lateReader && (
+            {(isHeld || lateReader) && (
                 <div className="teams-late inline muted small">
                     <Clock />
-                    Not read yet: {to} is {lateReader.status}
+                    {isHeld ? "Held, and not delivered" : lateReader && `Not read yet: ${to} is ${lateReader.status}`}
                 </div>
             )}
             {post.replies.length > 0 && (
@@ -220,7 +221,7 @@ function Message({
                         icon={Check}
                         label="Mark as read up to here"
                         command={meshRequest("PUT", [name, "inbox"], { after: id })}
-                        run={() => api.markRead(id)}
+                        run={() => settle((other) => other <= id)}
                     />
                 </div>
             )}

@@ -4,17 +4,17 @@ import type { TeamMessage } from "conclave-client";
 import { Reply, SendHorizontal, X } from "lucide-react";
 import { type KeyboardEvent, useEffect, useRef, useState } from "react";
 
-import { preview } from "../../data";
+import { preview, useKept } from "../../data";
 import { Button, CopyCommand, Select, TextArea, useWrite } from "../../ui";
 import { mesh } from "./commands";
 import { plainName } from "./marks";
 import { useTeam } from "./openTeam";
 
 export function Composer({ replyTo, onEndReply }: { replyTo?: TeamMessage; onEndReply(): void }) {
-    const { api, name, view, agents, people, unread, canWrite } = useTeam();
+    const { api, name, view, agents, people, settle, canWrite } = useTeam();
     const field = useRef<HTMLTextAreaElement>(null);
     const [to, setTo] = useState("*");
-    const [text, setText] = useState("");
+    const [text, setText] = useKept("team message", name);
     const write = useWrite();
     useEffect(() => {
         if (!replyTo) return;
@@ -29,8 +29,7 @@ export function Composer({ replyTo, onEndReply }: { replyTo?: TeamMessage; onEnd
             // The person may have typed on.
             setText((typed) => (typed.startsWith(text) ? typed.slice(text.length) : typed));
             onEndReply();
-            // Marking a later message would also mark the unanswered ones before it.
-            if (replyTo && replyTo.id === unread[0]?.id) await api.markRead(replyTo.id);
+            if (replyTo) await settle((id) => id === replyTo.id);
         });
     };
     const sendAtEnter = (event: KeyboardEvent) => {

@@ -1,16 +1,15 @@
 // The scratchpad, which the team shares, and the memory of each agent.
 
 import { Brain, NotebookPen, Pencil, Plus, Trash2 } from "lucide-react";
-import { useState } from "react";
 
 import { bytesOf, formatBytes, useParam, useRead } from "../../data";
 import {
-    Action,
     Ago,
-    Button,
     Card,
+    Change,
     type Column,
     Diff,
+    Edit,
     Empty,
     Facts,
     Filter,
@@ -180,8 +179,10 @@ function NotePanel({ name: key, shelf, onClose }: { name: string; shelf: Shelf; 
     const footer = read.data && (
         <>
             <Write shelf={shelf} current={read.data} />
-            <Action
+            <Change
                 label={`Delete ${noun}`}
+                record={textOf(read.data)}
+                read={async () => textOf(await shelf.read(key))}
                 icon={Trash2}
                 loses={`The text of ${key} is lost.`}
                 command={mesh(verb, [...words, key], { delete: true })}
@@ -215,60 +216,42 @@ function NotePanel({ name: key, shelf, onClose }: { name: string; shelf: Shelf; 
     );
 }
 
-/** Adds a text, or edits `current`. If that changes meanwhile, shows both before it can be replaced. */
+/** Returns `undefined` for a key without a text. */
+function textOf({ value, version }: Omit<Note, "key"> = {}) {
+    return value === undefined ? undefined : { value, version };
+}
+
+/** Adds a text, or edits `current`. */
 function Write({ shelf, current }: { shelf: Shelf; current?: Note }) {
-    const [base, setBase] = useState(current);
-    const [{ key, value }, setDraft] = useState({ key: "", value: "" });
-    const hasConflict = current?.value !== base?.value;
-    const begin = () => {
-        setBase(current);
-        setDraft({ key: current?.key ?? "", value: current?.value ?? "" });
-    };
-    const save = async () => {
-        if (!current && (await shelf.read(key))?.value !== undefined)
-            throw new Error(`the key ${key} is in use; open it to edit its text`);
-        await shelf.write(key, value, current?.version ?? 0);
-    };
     return (
-        <Action
+        <Edit
             wide
+            creates
             label={`${current ? "Edit" : "Add"} ${shelf.noun}`}
-            submit={hasConflict ? "Replace their text" : "Save"}
             icon={current ? Pencil : Plus}
-            onOpen={begin}
-            command={() => mesh(shelf.verb, [...shelf.words, key, value])}
-            run={save}
+            record={textOf(current)}
+            draftOf={(text) => ({ key: current?.key ?? "", value: text?.value ?? "" })}
+            read={async ({ key }) => textOf(await shelf.read(key))}
+            command={({ draft }) => mesh(shelf.verb, [...shelf.words, draft.key, draft.value])}
+            save={({ seen, draft }) => shelf.write(draft.key, draft.value, seen?.version ?? 0)}
         >
-            <TextField
-                mono
-                required
-                label="Key"
-                maxLength={128}
-                disabled={Boolean(current)}
-                value={key}
-                onChange={(key) => setDraft({ key, value })}
-            />
-            <TextArea
-                mono
-                label="Text"
-                rows={10}
-                hint={`${formatBytes(bytesOf(value).length)} of ${formatBytes(shelf.maxBytes)}`}
-                value={value}
-                onChange={(value) => setDraft({ key, value })}
-            />
-            {hasConflict && (
-                <Section
-                    title="Changed while you were editing"
-                    note="− theirs, + yours"
-                    actions={
-                        <Button small onClick={begin}>
-                            Take their text
-                        </Button>
-                    }
-                >
-                    <Diff before={current?.value} after={value} />
-                </Section>
+            {({ draft, bind, conflict }) => (
+                <>
+                    <TextField mono required label="Key" maxLength={128} disabled={Boolean(current)} {...bind("key")} />
+                    <TextArea
+                        mono
+                        label="Text"
+                        rows={10}
+                        hint={`${formatBytes(bytesOf(draft.value).length)} of ${formatBytes(shelf.maxBytes)}`}
+                        {...bind("value")}
+                    />
+                    {conflict && (
+                        <Section title="Overwriting would change" note="− theirs, + yours">
+                            <Diff before={conflict.seen?.value} after={conflict.draft.value} />
+                        </Section>
+                    )}
+                </>
             )}
-        </Action>
+        </Edit>
     );
 }

@@ -4,8 +4,10 @@ import { Eye, Plus, Trash2 } from "lucide-react";
 import { type ReactNode, useState } from "react";
 
 import { type Read, can, formatAgo, navigate, paths, usePins, useRead } from "../../data";
-import { Action, Ago, Badge, Banner, Card, Code, Columns, Icon, Loaded, Row, TextField, Who } from "../../ui";
+import { Action, Ago, Badge, Banner, Card, Code, Columns, Icon, Loaded, Row, TextField, Who, toast } from "../../ui";
+import { Undo } from "../trash/Delete";
 import { mesh } from "./commands";
+import { HoldLimit } from "./Hold";
 import { Member, plainName } from "./marks";
 import { useTeam } from "./openTeam";
 
@@ -30,6 +32,7 @@ export function People() {
         return (
             <>
                 <Accounts />
+                <HoldLimit />
                 <Banner title={`Only the owner, ${view.owner}, manages agents, people, guests and spectator links.`} />
             </>
         );
@@ -100,6 +103,7 @@ export function People() {
                     )}
                 </Listing>
             </Columns>
+            <HoldLimit />
             <Banner tone="neutral" icon={Trash2} title="Delete this team" actions={<DeleteTeam />}>
                 All its data and keys go with it.
             </Banner>
@@ -142,7 +146,11 @@ function Accounts() {
             icon={Plus}
             onOpen={() => setDraft({ name: "", role: "" })}
             command={mesh("people", [team], { add: name, role })}
-            run={() => api.addPerson(name, role)}
+            run={() => {
+                if (view.people.some((person) => plainName(person.name) === plainName(name)))
+                    throw new Error(`${name} is in the team already`);
+                return api.addPerson(name, role);
+            }}
         >
             <TextField
                 required
@@ -188,7 +196,9 @@ function DeleteTeam() {
     const { api, name } = useTeam();
     const { isPinned, toggle } = usePins();
     const run = async () => {
-        await api.delete();
+        const { trash_id: id } = await api.delete();
+        const undo = id && <Undo name={name} run={() => api.restore(id).then(() => navigate(paths.team(name)))} />;
+        toast(id ? `${name} is in the trash` : `${name} was deleted for good`, "good", undo);
         if (isPinned("team", name)) toggle("team", name);
         navigate(paths.project("teams"));
     };

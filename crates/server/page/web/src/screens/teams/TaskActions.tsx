@@ -5,7 +5,23 @@ import { Pencil, Plus } from "lucide-react";
 import { useState } from "react";
 
 import { formatDateTime, setParams } from "../../data";
-import { Action, ActionDialog, Badge, Button, Facts, Panel, Section, Select, TextArea, TextField } from "../../ui";
+import {
+    Action,
+    ActionDialog,
+    Badge,
+    Button,
+    Edit,
+    Facts,
+    type Form,
+    Panel,
+    Section,
+    Select,
+    TextArea,
+    TextField,
+    editedFields,
+} from "../../ui";
+import { binder } from "../access/grants";
+import { Awaited, WaitsForField } from "./Awaited";
 import { mesh } from "./commands";
 import { Member, STATES, numberOf } from "./marks";
 import { useTeam } from "./openTeam";
@@ -26,26 +42,34 @@ export function targetsOf({ state }: TeamTask): TaskState[] {
         : [state === "open" ? "claimed" : "open", "done", "failed"];
 }
 
+function settingsOf({ title, detail, priority, waits_for }: TeamTask) {
+    return { title, detail: detail ?? "", priority: priority ?? 0, waits_for: waits_for ?? [] };
+}
+
+function flagsOf({ waits_for, ...flags }: Partial<TaskFields>) {
+    return { ...flags, "waits-for": waits_for && (waits_for.join() || "none") };
+}
+
 export function TaskPanel({ task }: { task: TeamTask }) {
     const { api, name, canWrite } = useTeam();
     const [target, setTarget] = useState<TaskState>();
-    const [draft, setDraft] = useState<TaskFields>({ title: "" });
     const { id, state, title, detail, priority, report } = task;
     const member = (name?: string) => name && <Member name={name} />;
     const edit = canWrite && (state === "open" || state === "claimed") && (
-        <Action
+        <Edit
             iconOnly
             small
             variant="quiet"
             label="Edit task"
-            submit="Save"
             icon={Pencil}
-            onOpen={() => setDraft({ title, detail, priority })}
-            command={mesh("task edit", [name, id], { ...draft })}
-            run={() => api.editTask(id, draft)}
+            record={settingsOf(task)}
+            read={async () => settingsOf(await api.task(id))}
+            draftOf={(fields): TaskFields => fields}
+            command={(changes) => mesh("task edit", [name, id], flagsOf(editedFields(changes)))}
+            save={(changes) => api.editTask(id, editedFields(changes))}
         >
-            <TaskForm draft={draft} onChange={setDraft} />
-        </Action>
+            {({ bind }) => <TaskForm bind={bind} />}
+        </Edit>
     );
     const targets = targetsOf(task).concat(state === "claimed" ? [state] : []);
     const footer = canWrite && (
@@ -80,6 +104,7 @@ export function TaskPanel({ task }: { task: TeamTask }) {
                     Changed: formatDateTime(task.changed),
                 }}
             />
+            <Awaited task={task} />
             {report && (
                 <Section title="Report">
                     <div className="teams-text">{report}</div>
@@ -95,6 +120,13 @@ export function MoveDialog({ task, to, onClose }: { task: TeamTask; to: TaskStat
     const [assignee, setAssignee] = useState(task.assignee ?? agents[0]?.name ?? "*");
     const [report, setReport] = useState("");
     const { label, verb, state } = MOVES[to];
+    const [seen] = useState(task);
+    const move = async () => {
+        const now = await api.task(task.id);
+        if (now.holder !== seen.holder || now.state !== seen.state)
+            throw new Error("nothing was done, because the task has changed its state or its holder meanwhile");
+        await api.editTask(task.id, state ? { state, report: report || undefined } : { assignee });
+    };
     return (
         <ActionDialog
             label={label}
@@ -102,7 +134,7 @@ export function MoveDialog({ task, to, onClose }: { task: TeamTask; to: TaskStat
             onClose={onClose}
             loses={task.state === "claimed" && `${task.holder} loses its claim, and the task its progress.`}
             command={mesh(`task ${verb}`, state ? [name, task.id] : [name, task.id, assignee], { report })}
-            run={() => api.editTask(task.id, state ? { state, report: report || undefined } : { assignee })}
+            run={move}
         >
             {state ? (
                 <TextField
@@ -128,32 +160,28 @@ export function AddTask() {
             icon={Plus}
             variant="link"
             onOpen={() => setDraft({ title: "" })}
-            command={mesh("task add", [name, title], flags)}
+            command={mesh("task add", [name, title], flagsOf(flags))}
             run={() => api.addTask(draft)}
         >
-            <TaskForm draft={draft} onChange={setDraft} />
+            <TaskForm bind={binder(draft, setDraft)} />
             <Assignee value={draft.assignee ?? "*"} onChange={(assignee) => setDraft({ ...draft, assignee })} />
         </Action>
     );
 }
 
-function TaskForm({ draft, onChange }: { draft: TaskFields; onChange(draft: TaskFields): void }) {
+function TaskForm({ bind }: Pick<Form<unknown, TaskFields>, "bind">) {
+    const [detail, priority] = [bind("detail"), bind("priority")];
     return (
         <>
-            <TextField
-                label="Title"
-                required
-                maxLength={200}
-                value={draft.title}
-                onChange={(title) => onChange({ ...draft, title })}
-            />
-            <TextArea label="Detail" value={draft.detail ?? ""} onChange={(detail) => onChange({ ...draft, detail })} />
+            <TextField label="Title" required maxLength={200} {...bind("title")} />
+            <TextArea label="Detail" {...detail} value={detail.value ?? ""} />
             <Select
                 label="Priority"
                 options={PRIORITIES}
-                value={String(draft.priority ?? 0)}
-                onChange={(priority) => onChange({ ...draft, priority: Number(priority) })}
+                value={String(priority.value ?? 0)}
+                onChange={(text) => priority.onChange(Number(text))}
             />
+            <WaitsForField {...bind("waits_for")} />
         </>
     );
 }

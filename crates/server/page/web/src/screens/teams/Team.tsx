@@ -9,6 +9,7 @@ import { AddAgent } from "./AgentPanel";
 import { Agents } from "./Agents";
 import { Board } from "./Board";
 import { mesh } from "./commands";
+import { Held } from "./Hold";
 import { Memory, Scratchpad } from "./Notes";
 import { TeamContext, useOpenTeam } from "./openTeam";
 import { Overview, WithDetails } from "./Overview";
@@ -95,6 +96,7 @@ function Frame({ name, tab }: { name: string; tab: string }) {
                 actions={actions}
                 tabs={<Tabs label="Team" tabs={tabs} value={current.id} />}
             >
+                <Held />
                 {current.screen}
                 {team.isPerson && current.hasPast && <ReplayBar />}
             </Page>

@@ -9,16 +9,18 @@ import { Action, Badge, Card, type Column, Empty, Filter, Icon, Link, Page, Tabl
 import { meshRequest } from "./commands";
 import { FirstSteps } from "./FirstSteps";
 import { Member, NAME_FIELD, describeStatuses, matches } from "./marks";
+import { listTeams } from "./summaries";
 import "./teams.css";
 
 const EVERY_MS = 5000;
 const COLUMNS: Column<TeamSummary>[] = [
     {
         title: "Team",
-        cell: ({ name }) => (
+        cell: ({ name, held }) => (
             <span className="inline">
                 <Icon icon={Bot} />
                 <strong className="clip">{name}</strong>
+                {held && <Badge tone="warn">{held.messages} held</Badge>}
             </span>
         ),
     },
@@ -53,7 +55,7 @@ const COLUMNS: Column<TeamSummary>[] = [
 ];
 
 export default function Teams() {
-    const teams = useRead(["teams", "list"], () => client.teams.list(), { everyMs: EVERY_MS });
+    const teams = useRead(["teams", "summaries"], listTeams, { everyMs: EVERY_MS });
     const [filter, setFilter] = useParam("q");
     const [name, setName] = useState("");
     const create = (

@@ -7,6 +7,7 @@ import { useLocationProperty } from "wouter/use-browser-location";
 
 import { address, isRefusal, useRead } from "../../data";
 import { Badge, Card, Empty, Failure, Loading, Page } from "../../ui";
+import { Held } from "./Hold";
 import { TeamContext, useOpenTeam } from "./openTeam";
 import { Overview } from "./Overview";
 
@@ -28,6 +29,7 @@ function Watched({ client, name }: { client: Client; name: string }) {
     return (
         <TeamContext value={team}>
             <Page title={name} live={!team.view.staleSince} actions={<Badge icon={Eye}>Spectator</Badge>}>
+                <Held />
                 <Overview />
             </Page>
         </TeamContext>

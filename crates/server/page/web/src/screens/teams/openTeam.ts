@@ -27,7 +27,10 @@ export interface OpenTeam {
     /** `@NAME` of each person, the owner first. */
     people: string[];
     steps: readonly Step[];
+    /** The messages to the caller that are neither marked as read nor answered. */
     unread: TeamMessage[];
+    /** Moves the read mark as far as it can go once the messages that `isSettled` selects need nothing more. */
+    settle(isSettled: (id: number) => boolean): Promise<void>;
     olderMessages: Pages<TeamMessage>;
     isOwner: boolean;
     isPerson: boolean;
@@ -58,11 +61,19 @@ export function useOpenTeam(client: Client, name: string): { team?: OpenTeam; er
     const now = (at && steps.findLast(({ revision }) => revision <= at)?.timeMs) || clock;
     const isPerson = membership === "owner" || membership === "person";
     const readUpTo = isPerson ? state.readUpTo(you) : Infinity;
+    const unmarked = state.messages.filter(({ id, to, kind }) => id > readUpTo && to[0] === you && kind !== "notice");
+    const answered = new Set(state.messages.filter(({ from }) => from === you).map(({ reply_to }) => reply_to));
+    const unread = unmarked.filter(({ id }) => !answered.has(id));
+    // There is one mark, and it covers all messages before it.
+    const settle = async (isSettled: (id: number) => boolean) => {
+        const waiting = unread.find(({ id }) => !isSettled(id))?.id ?? Infinity;
+        const last = unmarked.findLast(({ id }) => id < waiting);
+        if (last) await api.markRead(last.id);
+    };
     const team = {
-        ...{ api, name, view, state, at, now, steps, olderMessages, isPerson },
+        ...{ api, name, view, state, at, now, steps, olderMessages, isPerson, unread, settle },
         agents: state.agents(now),
         people: [`@${view.owner}`, ...state.people.map((person) => person.name)],
-        unread: state.messages.filter(({ id, to, kind }) => id > readUpTo && to[0] === you && kind !== "notice"),
         isOwner: membership === "owner",
         canWrite: membership !== "spectator" && !at,
     };

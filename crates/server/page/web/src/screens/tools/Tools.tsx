@@ -1,17 +1,32 @@
 // The tools that participants offer now. They are not stored, so the console can only read and call them.
 
+import { CallTimeout, OutcomeUnknown } from "conclave-client";
 import type { CallItem, Tool, Toolkit } from "conclave-client/api";
 import { Play, Wrench } from "lucide-react";
 import { useState } from "react";
 
-import { bytesOf, cli, isJson, operands, raw, usePages, useRoom } from "../../data";
-import { Action, type Column, Empty, Facts, Panel, Section, TextArea, TextField, ValueView, Who } from "../../ui";
+import { bytesOf, cli, isJson, operands, raw, usePages, useParam, useRoom } from "../../data";
+import {
+    Action,
+    Badge,
+    type Column,
+    Empty,
+    Facts,
+    Panel,
+    Section,
+    TextArea,
+    TextField,
+    ValueView,
+    Who,
+} from "../../ui";
 import { Annotations, CURRENT, Named, Records } from "../records/Records";
 
 /** A toolkit without tools accepts any name, and has one row without `tool`. */
 interface Offer {
     toolkit: Toolkit;
     tool?: Tool;
+    /** True if its provider has left while its panel is open. */
+    isGone?: boolean;
 }
 
 const EXAMPLE = `await room.tools.offer("text", { shout: (text: string) => text.toUpperCase() });`;
@@ -26,14 +41,24 @@ const COLUMNS: Column<Offer>[] = [
         wideOnly: true,
         cell: ({ toolkit, tool }) => (tool ?? toolkit).description || "–",
     },
-    { title: "Provider", wideOnly: true, cell: ({ toolkit }) => <Who name={toolkit.identity} /> },
+    {
+        title: "Provider",
+        wideOnly: true,
+        cell: ({ toolkit, isGone }) => (isGone ? <Badge>Has left</Badge> : <Who name={toolkit.identity} />),
+    },
 ];
 
 export default function Tools() {
     const { parent } = useRoom();
     const read = usePages("listToolkits", { parent }, offersOf, CURRENT);
     // Several sessions may offer one toolkit.
-    const rows = [...new Map(read.rows.map((offer) => [idOf(offer), offer])).values()];
+    const offers = new Map(read.rows.map((offer) => [idOf(offer), offer]));
+    // The open panel outlasts its provider, because it may hold a call's input or its outcome.
+    const [id] = useParam("tool");
+    const [opened, setOpened] = useState<Offer>();
+    if (offers.has(id) && offers.get(id) !== opened) setOpened(offers.get(id));
+    if (opened && idOf(opened) === id && !offers.has(id)) offers.set(id, { ...opened, isGone: true });
+    const rows = [...offers.values()];
     return (
         <Records
             title="Tools"
@@ -67,7 +92,13 @@ function offersOf({ toolkits }: { toolkits: Toolkit[] }): Offer[] {
     );
 }
 
-function ToolPanel({ toolkit, tool, providers, onClose }: Offer & { providers: string[]; onClose(): void }) {
+function explainUnknown(cause: unknown): never {
+    if (!(cause instanceof OutcomeUnknown || cause instanceof CallTimeout)) throw cause;
+    const fate = cause instanceof CallTimeout ? "did not answer in time" : "was lost during the call";
+    throw new Error(`the outcome is unknown, because the provider ${fate}. The tool may have run`, { cause });
+}
+
+function ToolPanel({ toolkit, tool, isGone, providers, onClose }: Offer & { providers: string[]; onClose(): void }) {
     const { room, parent } = useRoom();
     const [name, setName] = useState(tool?.name ?? "");
     const [text, setText] = useState("{}");
@@ -78,7 +109,7 @@ function ToolPanel({ toolkit, tool, providers, onClose }: Offer & { providers: s
             data: bytesOf(text),
             contentType: isJson(text) ? "application/json" : "text/plain; charset=utf-8",
         };
-        setResult(await raw.callTool({ parent, toolkit: toolkit.name, tool: name, input }));
+        setResult(await raw.callTool({ parent, toolkit: toolkit.name, tool: name, input }).catch(explainUnknown));
     };
     const footer = (
         <Action
@@ -108,7 +139,12 @@ function ToolPanel({ toolkit, tool, providers, onClose }: Offer & { providers: s
         </Action>
     );
     return (
-        <Panel title={tool?.name ?? toolkit.name} footer={footer} onClose={onClose}>
+        <Panel
+            title={tool?.name ?? toolkit.name}
+            note={isGone && <Badge tone="warn">No longer offered</Badge>}
+            footer={footer}
+            onClose={onClose}
+        >
             <Facts
                 facts={{
                     Title: tool?.title,

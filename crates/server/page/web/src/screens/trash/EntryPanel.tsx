@@ -6,14 +6,16 @@ import { useState } from "react";
 
 import { formatBytes, formatDateTime, paths, raw, setParams, shortName } from "../../data";
 import { Action, Facts, Link, Panel, TextField } from "../../ui";
+import { Annotations } from "../records/Records";
 import { KINDS, commandOf, nameOf, purge, restore, scopeOf } from "./calls";
 
 export function EntryPanel({ entry, onClose }: { entry: TrashEntry; onClose(): void }) {
     const name = nameOf(entry);
     const room = shortName(entry.room);
     const isRoom = entry.kind === TrashKind.ROOM;
-    const [typed, setTyped] = useState(name);
-    const newName = typed === name ? "" : typed;
+    const ownName = entry.path || room;
+    const [typed, setTyped] = useState(ownName);
+    const newName = typed === ownName ? "" : typed;
     const isCopy = isRoom && newName !== "";
     const copy = async () => {
         const request = { parent: `rooms/${newName}`, source: entry.room, sourceTrashId: entry.id };
@@ -39,8 +41,8 @@ export function EntryPanel({ entry, onClose }: { entry: TrashEntry; onClose(): v
                 variant="primary"
                 icon={ArchiveRestore}
                 scope={scopeOf(entry)}
-                done={isCopy ? undefined : `${typed} is back`}
-                onOpen={() => setTyped(name)}
+                done={isCopy ? undefined : `${newName || name} is back`}
+                onOpen={() => setTyped(ownName)}
                 command={commandOf("restore", [entry], newName !== "" && `--to=${newName}`)}
                 run={() => (isCopy ? copy() : restore([entry], newName).then(onClose))}
             >
@@ -60,11 +62,11 @@ export function EntryPanel({ entry, onClose }: { entry: TrashEntry; onClose(): v
         </>
     );
     return (
-        <Panel title={name.split("/").at(-1)} footer={footer} onClose={onClose}>
+        <Panel title={isRoom ? name : name.split("/").at(-1)} footer={footer} onClose={onClose}>
             <Facts
                 facts={{
                     Kind: KINDS.get(entry.kind)?.label,
-                    Name: name,
+                    Name: ownName,
                     Room: !isRoom && <Link to={paths.room(room)}>{room}</Link>,
                     Branch: entry.branch,
                     Size: formatBytes(entry.sizeBytes),
@@ -73,6 +75,7 @@ export function EntryPanel({ entry, onClose }: { entry: TrashEntry; onClose(): v
                     Id: <code>{entry.id}</code>,
                 }}
             />
+            <Annotations annotations={entry.annotations} />
             <p className="muted">It goes earlier if the project’s trash exceeds its bound, or a disk fills.</p>
         </Panel>
     );

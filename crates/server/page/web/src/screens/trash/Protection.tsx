@@ -1,28 +1,27 @@
 // The period and the bound of a project's trash, and the project's lock.
 
-import type { ProjectSettings } from "conclave-client/api";
+import type { Project } from "conclave-client/api";
 import { Lock, LockOpen, Pencil, ShieldCheck } from "lucide-react";
-import { useState } from "react";
 
 import { can, cli, formatBytes, formatDuration, project, raw, toMs, useCall } from "../../data";
-import { Action, Banner, Select } from "../../ui";
+import { Banner, Change, type Changes, Edit, Select } from "../../ui";
 import { POLLED, projectName } from "../access/grants";
-import { useLimitFields } from "../access/limits";
+import { changedLimits, limitFields, limitFlags, limitTexts } from "../access/limits";
 
 const PERIODS_IN_MS = [0, 1, 7, 30, 90, 366].map((days) => String(days * 86_400_000));
 const BOUND = { trashMaxBytes: "Bound" };
 
 export function Protection() {
     const name = projectName();
-    const settings = useCall("getProject", { name }, POLLED).data?.project?.settings;
-    if (!settings) return null;
-    const { locked, trashPeriod, trashMaxBytes } = settings;
+    const stored = useCall("getProject", { name }, POLLED).data?.project;
+    if (!stored?.settings) return null;
+    const { locked, trashPeriod, trashMaxBytes } = stored.settings;
     const isOff = !toMs(trashPeriod);
     const verb = locked ? "Unlock" : "Lock";
     const actions = (
         <>
-            <Edit settings={settings} />
-            <Action
+            <EditTrash stored={stored} />
+            <Change
                 key={verb}
                 small
                 label={`${verb} project…`}
@@ -30,12 +29,14 @@ export function Protection() {
                 scope="operator"
                 done={`Project ${verb.toLowerCase()}ed`}
                 command={cli("projects", verb.toLowerCase(), project)}
-                run={() =>
-                    raw.updateProject({ name, settings: { locked: !locked }, updateMask: { paths: ["locked"] } })
+                record={stored}
+                read={readProject}
+                run={({ etag }) =>
+                    raw.updateProject({ name, etag, settings: { locked: !locked }, updateMask: { paths: ["locked"] } })
                 }
             >
                 A locked project cannot be deleted, but its rooms can.
-            </Action>
+            </Change>
         </>
     );
     const bound = trashMaxBytes === undefined ? "the default bound" : formatBytes(trashMaxBytes);
@@ -56,77 +57,67 @@ export function Protection() {
     );
 }
 
-/** Sends only the fields that the person has changed. */
-function Edit({ settings }: { settings: ProjectSettings }) {
-    const name = projectName();
-    const [seen, setSeen] = useState(settings);
-    const [chosen, choose] = useState<string>();
-    const form = useLimitFields(BOUND, seen, { unset: "The default" });
-    const stored = String(toMs(seen.trashPeriod));
-    const period = chosen ?? stored;
-    const changes = () => {
-        const { trashMaxBytes } = form.amounts();
-        return { trashMaxBytes, hasPeriod: period !== stored, hasBound: trashMaxBytes !== seen.trashMaxBytes };
-    };
-    const save = async () => {
-        const { trashMaxBytes, hasPeriod, hasBound } = changes();
-        if (!hasPeriod && !hasBound) return;
-        // Settings have no revision, so this compares them just before the write.
-        const now = (await raw.getProject({ name })).project?.settings;
-        if (
-            (hasPeriod && String(toMs(now?.trashPeriod)) !== stored) ||
-            (hasBound && now?.trashMaxBytes !== seen.trashMaxBytes)
-        )
-            throw new Error("the settings have changed since you opened this form. Open it again to go on");
-        await raw.updateProject({
-            name,
-            settings: {
-                ...(hasPeriod && { trashPeriod: { seconds: BigInt(period) / 1000n } }),
-                ...(hasBound && { trashMaxBytes }),
-            },
-            updateMask: { paths: [hasPeriod ? "trash_period" : [], hasBound ? "trash_max_bytes" : []].flat() },
-        });
-    };
-    const command = () => {
-        const { hasPeriod, hasBound } = changes();
-        const flags = [hasPeriod && `--trash-period=${Number(period) / 1000}s`, ...(hasBound ? form.flags() : [])];
-        return cli("projects", hasPeriod || hasBound ? "update" : "get", project, flags);
-    };
-    const reset = () => {
-        setSeen(settings);
-        choose(undefined);
-        form.reset();
-    };
-    const periods = [...new Set([...PERIODS_IN_MS, stored])].map((id) => ({
-        id,
-        label: id === "0" ? "No time: deletions are final" : formatDuration(Number(id)),
-    }));
+async function readProject(): Promise<Project | undefined> {
+    return (await raw.getProject({ name: projectName() })).project;
+}
+
+function draftOf({ settings }: Project) {
+    return { ...limitTexts(BOUND, settings), period: String(toMs(settings?.trashPeriod)) };
+}
+
+function save(changes: Changes<Project, ReturnType<typeof draftOf>>) {
+    const { seen, draft, changed } = changes;
+    const period = changed.includes("period") && { trashPeriod: { seconds: BigInt(draft.period) / 1000n } };
+    return raw.updateProject({
+        name: seen.name,
+        etag: seen.etag,
+        settings: { ...period, ...changedLimits(BOUND, changes) },
+        updateMask: { paths: changed.map((key) => (key === "period" ? "trash_period" : "trash_max_bytes")) },
+    });
+}
+
+function commandOf(changes: Changes<Project, ReturnType<typeof draftOf>>): string {
+    const { draft, changed } = changes;
+    const period = changed.includes("period") && `--trash-period=${Number(draft.period) / 1000}s`;
+    return cli("projects", changed.length > 0 ? "update" : "get", project, period, limitFlags(BOUND, changes));
+}
+
+function EditTrash({ stored }: { stored: Project }) {
+    const periods = (seen: Project) =>
+        [...new Set([...PERIODS_IN_MS, draftOf(seen).period])].map((id) => ({
+            id,
+            label: id === "0" ? "No time: deletions are final" : formatDuration(Number(id)),
+        }));
     return (
-        <Action
+        <Edit
             small
             label="Edit…"
             title="Settings of the trash"
-            submit="Save"
             icon={Pencil}
             scope="project"
             done="Saved"
-            onOpen={reset}
-            command={command}
-            run={save}
+            record={stored}
+            read={readProject}
+            draftOf={draftOf}
+            command={commandOf}
+            save={save}
         >
-            <Select
-                label="Keep deletions for"
-                hint="Applies to later deletions."
-                options={periods}
-                value={period}
-                onChange={choose}
-            />
-            {can("operator") && form.fields}
-            <div className="muted">
-                {can("operator")
-                    ? "A lower bound erases the oldest entries for good."
-                    : "Only an operator changes the bound."}
-            </div>
-        </Action>
+            {(form) => (
+                <>
+                    <Select
+                        label="Keep deletions for"
+                        hint="Applies to later deletions."
+                        options={periods(form.seen)}
+                        {...form.bind("period")}
+                    />
+                    {can("operator") && limitFields(BOUND, form, "The default")}
+                    <div className="muted">
+                        {can("operator")
+                            ? "A lower bound erases the oldest entries for good."
+                            : "Only an operator changes the bound."}
+                    </div>
+                </>
+            )}
+        </Edit>
     );
 }

@@ -5,8 +5,9 @@ import { Brain, Database, File, FileText, Hash, type LucideIcon, Table2 } from "
 
 import { cli, plural, raw, shortName } from "../../data";
 import { describeError } from "../../ui";
+import { titleOf } from "../rooms/titles";
 
-export type Entry = Pick<TrashEntry, "room" | "id" | "kind" | "path">;
+export type Entry = Pick<TrashEntry, "room" | "id" | "kind" | "path"> & Partial<Pick<TrashEntry, "annotations">>;
 
 /** `family` is that of the scope which deleting needs. */
 export const KINDS = new Map<TrashKind, { label: string; icon: LucideIcon; family: string }>([
@@ -25,7 +26,8 @@ interface Run extends Entry {
 }
 
 export const keyOf = ({ room, id }: Entry) => `${shortName(room)}/${id}`;
-export const nameOf = ({ room, path }: Omit<Entry, "id">) => path || shortName(room);
+export const nameOf = ({ room, path, annotations = {} }: Omit<Entry, "id">) =>
+    path || titleOf({ name: room, annotations });
 export const wordOf = (kind: TrashKind) => TrashKind[kind].toLowerCase();
 
 export function scopeOf({ kind, path }: Omit<Entry, "id">): string {

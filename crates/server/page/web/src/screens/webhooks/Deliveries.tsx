@@ -14,12 +14,19 @@ import {
     raw,
     shortName,
     usePages,
+    useParam,
 } from "../../data";
-import { Action, Ago, Badge, type Column, Facts, Icon, Section, toast } from "../../ui";
+import { Action, Ago, Badge, type Column, Facts, Icon, Section, Select, toast } from "../../ui";
 import { CURRENT, History, timeColumn } from "../records/Records";
 
 export const SCOPE = "manage=webhooks";
 
+const STATES = [
+    { id: "", label: "All" },
+    { id: "failed", label: "Failed", state: State.FAILED },
+    { id: "pending", label: "Pending", state: State.PENDING },
+    { id: "delivered", label: "Delivered", state: State.SUCCEEDED },
+];
 const idOf = ({ name }: WebhookDelivery) => name.split("/").at(-1)!;
 const COLUMNS: Column<WebhookDelivery>[] = [
     { title: "Event", cell: (row) => row.event?.type },
@@ -41,7 +48,9 @@ export function webhookCli(verb: string, name: string, flags: (string | false)[]
 }
 
 export function useDeliveries(parent: string | undefined): Pages<WebhookDelivery> {
-    return usePages("listWebhookDeliveries", { parent }, (page) => page.deliveries, {
+    const [only] = useParam("only");
+    const state = STATES.find(({ id }) => id === only)?.state;
+    return usePages("listWebhookDeliveries", { parent, state }, (page) => page.deliveries, {
         ...CURRENT,
         enabled: Boolean(parent),
     });
@@ -49,6 +58,8 @@ export function useDeliveries(parent: string | undefined): Pages<WebhookDelivery
 
 export function Deliveries({ webhook, read }: { webhook: Webhook; read: Pages<WebhookDelivery> }) {
     const { name } = webhook;
+    const isPaused = Boolean(webhook.settings?.paused);
+    const [only, setOnly] = useParam("only");
     const recover = async () => {
         let count = 0n;
         let pageToken = "";
@@ -59,10 +70,11 @@ export function Deliveries({ webhook, read }: { webhook: Webhook; read: Pages<We
         } while (pageToken);
         toast(`Sending ${plural(count, "event")} again`);
     };
-    const actions = read.rows.length > 0 && (
+    const recovery = read.rows.length > 0 && (
         <Action
             small
             label="Redeliver failed…"
+            disabled={isPaused}
             icon={RotateCcw}
             scope={SCOPE}
             command={webhookCli("recover", name)}
@@ -77,14 +89,19 @@ export function Deliveries({ webhook, read }: { webhook: Webhook; read: Pages<We
             read={read}
             idOf={idOf}
             columns={COLUMNS}
-            actions={actions}
-            empty="None yet. A delivery appears with its first attempt."
-            detail={(delivery) => <Detail webhook={name} delivery={delivery} />}
+            actions={
+                <>
+                    <Select bare label="State of the deliveries" options={STATES} value={only} onChange={setOnly} />
+                    {recovery}
+                </>
+            }
+            empty={only ? "No delivery has this state." : "None yet. A delivery appears with its first attempt."}
+            detail={(delivery) => <Detail webhook={name} delivery={delivery} isPaused={isPaused} />}
         />
     );
 }
 
-function Detail({ webhook, delivery }: { webhook: string; delivery: WebhookDelivery }) {
+function Detail({ webhook, delivery, isPaused }: { webhook: string; delivery: WebhookDelivery; isPaused: boolean }) {
     const { name, event, attempts, attemptCount, nextAttemptTime } = delivery;
     return (
         <>
@@ -119,12 +136,14 @@ function Detail({ webhook, delivery }: { webhook: string; delivery: WebhookDeliv
                 <Action
                     direct="labelled"
                     label="Redeliver"
+                    disabled={isPaused}
                     icon={RotateCcw}
                     scope={SCOPE}
                     done="A worker will send the event"
                     command={webhookCli("redeliver", webhook, [], idOf(delivery))}
                     run={() => raw.redeliverWebhook({ name })}
                 />
+                {isPaused && <span className="muted">A paused webhook sends nothing. Resume it first.</span>}
             </div>
         </>
     );

@@ -25,9 +25,11 @@ import {
 import {
     Action,
     Badge,
+    type Changes,
     Code,
     type Column,
     Columns,
+    Edit,
     Empty,
     Facts,
     Link,
@@ -37,7 +39,6 @@ import {
     TextField,
     ValueView,
 } from "../../ui";
-import { useDraft } from "../access/grants";
 import {
     Annotations,
     CURRENT,
@@ -95,7 +96,7 @@ export function Incoming({ tabs }: { tabs: ReactNode }) {
             rows={read.rows}
             idOf={idOf}
             columns={COLUMNS}
-            create={<Edit />}
+            create={<EditWebhook />}
             empty={
                 <Empty icon={Webhook} title="No incoming webhooks yet" code={code}>
                     An incoming webhook is a URL that verifies each request, and sends it to a queue.
@@ -118,13 +119,15 @@ function WebhookPanel({ webhook, onClose }: { webhook: IncomingWebhook; onClose(
             scope={SCOPE}
             paused={paused}
             command={(verb) => cli("webhooks", "incoming", verb, operands(room, id))}
-            pause={(paused) =>
-                raw.updateIncomingWebhook({ name, settings: { paused }, updateMask: { paths: ["paused"] } })
+            record={webhook}
+            read={() => readWebhook(name)}
+            pause={(paused, etag) =>
+                raw.updateIncomingWebhook({ name, etag, settings: { paused }, updateMask: { paths: ["paused"] } })
             }
             loses={`The URL of ${id}, its secret and its arrivals are lost. Items that it has sent stay.`}
-            remove={() => raw.deleteIncomingWebhook({ name }).then(onClose)}
+            remove={(etag) => raw.deleteIncomingWebhook({ name, etag }).then(onClose)}
         >
-            <Edit webhook={webhook} />
+            <EditWebhook webhook={webhook} />
         </RecordMenu>
     );
     return (
@@ -205,61 +208,68 @@ async function readArrival(name: string, signal: AbortSignal) {
     }
 }
 
-function Edit({ webhook }: { webhook?: IncomingWebhook }) {
+async function readWebhook(name: string): Promise<IncomingWebhook | undefined> {
+    return (await raw.getIncomingWebhook({ name })).incomingWebhook;
+}
+
+function draftOf(webhook?: IncomingWebhook) {
+    const sender = "STANDARD" as (typeof SENDERS)[number]["id"];
+    return { id: webhook ? idOf(webhook) : "", queue: webhook?.settings?.queue ?? "", sender, secret: "" };
+}
+
+type WebhookChanges = Changes<IncomingWebhook | undefined, ReturnType<typeof draftOf>>;
+
+function EditWebhook({ webhook }: { webhook?: IncomingWebhook }) {
     const { room, parent } = useRoom();
-    const { draft, bind, reset } = useDraft({
-        id: webhook ? idOf(webhook) : "",
-        queue: webhook?.settings?.queue ?? "",
-        sender: "STANDARD" as (typeof SENDERS)[number]["id"],
-        secret: "",
-        etag: webhook?.etag,
-    });
-    const { id, queue, sender, secret, etag } = draft;
     const [dialog, showSecret] = useNewSecret("Enter it at the sender.");
-    const save = async () => {
+    const save = async ({ seen, draft: { id, queue, sender, secret } }: WebhookChanges) => {
         const name = `${parent}/incomingWebhooks/${id}`;
-        if (webhook) {
-            await raw.updateIncomingWebhook({ name, settings: { queue }, secret, etag });
+        if (seen) {
+            await raw.updateIncomingWebhook({ name, settings: { queue }, secret, etag: seen.etag });
         } else {
-            const created = await raw.createIncomingWebhook({
-                name,
-                settings: { queue, sender: Sender[sender] },
-                secret,
-            });
+            const settings = { queue, sender: Sender[sender] };
+            const created = await raw.createIncomingWebhook({ name, settings, secret });
             if (!secret) showSecret(created.secret);
         }
         setParams({ webhook: id });
-        reset();
     };
-    const flags = [
-        `--queue=${queue}`,
-        !webhook && `--sender=${sender.toLowerCase()}`,
-        secret !== "" && "--secret-file=-",
-    ];
+    const command = ({ draft: { id, queue, sender, secret } }: WebhookChanges) => {
+        const flags = [
+            `--queue=${queue}`,
+            !webhook && `--sender=${sender.toLowerCase()}`,
+            secret !== "" && "--secret-file=-",
+        ];
+        return cli("webhooks", "incoming", webhook ? "update" : "create", flags, operands(room, id));
+    };
     return (
         <>
-            <Action
+            <Edit
                 {...(webhook
-                    ? { label: "Edit…", submit: "Save", icon: Pencil }
+                    ? { label: "Edit…", icon: Pencil, read: () => readWebhook(webhook.name) }
                     : { label: "New webhook", submit: "Create", icon: Plus, variant: "primary" })}
                 scope={SCOPE}
-                onOpen={reset}
-                command={cli("webhooks", "incoming", webhook ? "update" : "create", flags, operands(room, id))}
-                run={save}
+                record={webhook}
+                draftOf={draftOf}
+                command={command}
+                save={save}
             >
-                <Columns>
-                    <TextField required label="Name" disabled={Boolean(webhook)} {...bind("id")} />
-                    <TextField required label="Queue" {...bind("queue")} />
-                </Columns>
-                {!webhook && <Select label="Sender" options={SENDERS} {...bind("sender")} />}
-                <TextField
-                    type="password"
-                    autoComplete="new-password"
-                    label="Secret"
-                    hint={`${webhook ? "Empty to keep the secret." : "Empty for a random one; Stripe, Slack and Meta choose their own."} The copied command reads it from standard input.`}
-                    {...bind("secret")}
-                />
-            </Action>
+                {({ bind }) => (
+                    <>
+                        <Columns>
+                            <TextField required label="Name" disabled={Boolean(webhook)} {...bind("id")} />
+                            <TextField required label="Queue" {...bind("queue")} />
+                        </Columns>
+                        {!webhook && <Select label="Sender" options={SENDERS} {...bind("sender")} />}
+                        <TextField
+                            type="password"
+                            autoComplete="new-password"
+                            label="Secret"
+                            hint={`${webhook ? "Empty to keep the secret." : "Empty for a random one; Stripe, Slack and Meta choose their own."} The copied command reads it from standard input.`}
+                            {...bind("secret")}
+                        />
+                    </>
+                )}
+            </Edit>
             {dialog}
         </>
     );

@@ -5,7 +5,19 @@ import { Pencil, Plus, Webhook as WebhookIcon } from "lucide-react";
 import { type ReactNode, useMemo } from "react";
 
 import { caller, cli, formatDateTime, raw, setParams, shortName, usePages, useParam, useRoom } from "../../data";
-import { Action, Badge, Checkbox, type Column, Empty, ErrorNote, Facts, Panel, TextField } from "../../ui";
+import {
+    Action,
+    Badge,
+    type Changes,
+    Checkbox,
+    type Column,
+    Edit,
+    Empty,
+    ErrorNote,
+    Facts,
+    Panel,
+    TextField,
+} from "../../ui";
 import { useDraft } from "../access/grants";
 import { AbsentWorker } from "../records/AbsentWorker";
 import { Annotations, CURRENT, Named, RecordMenu, Records, Status, creation, useNewSecret } from "../records/Records";
@@ -93,11 +105,15 @@ function WebhookPanel({ webhook, onClose, children }: { webhook: Webhook; onClos
             scope={SCOPE}
             paused={settings.paused}
             command={(verb) => webhookCli(verb, name)}
-            pause={(paused) => raw.updateWebhook({ name, settings: { paused }, updateMask: { paths: ["paused"] } })}
+            record={webhook}
+            read={() => readWebhook(name)}
+            pause={(paused, etag) =>
+                raw.updateWebhook({ name, etag, settings: { paused }, updateMask: { paths: ["paused"] } })
+            }
             loses={`${shortName(name)} ends${isOfProject(webhook) ? " for all rooms" : ""}. Its secret and its deliveries are lost.`}
-            remove={() => raw.deleteWebhook({ name }).then(onClose)}
+            remove={(etag) => raw.deleteWebhook({ name, etag }).then(onClose)}
         >
-            <Edit webhook={webhook} />
+            <EditWebhook webhook={webhook} />
         </RecordMenu>
     );
     return (
@@ -165,39 +181,69 @@ const EVENTS_FIELD = {
 };
 const typesOf = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 
-function Edit({ webhook: { name, settings: old, sendsAuthorization, etag } }: { webhook: Webhook }) {
-    const first = { url: old!.url, events: old!.events.join(", "), authorization: "", etag };
-    const { draft, bind, reset } = useDraft(first);
-    const settings = { url: draft.url, events: typesOf(draft.events) };
-    // The header must be given again with a new URL.
-    const isMoved = draft.url !== first.url;
-    const authorization = isMoved && sendsAuthorization ? draft.authorization : undefined;
-    const flags = [
-        isMoved && `--url=${settings.url}`,
-        `--events=${settings.events}`,
+async function readWebhook(name: string): Promise<Webhook | undefined> {
+    return (await raw.getWebhook({ name })).webhook;
+}
+
+function draftOf({ settings }: Webhook) {
+    return { url: settings!.url, events: settings!.events.join(", "), authorization: "" };
+}
+
+type WebhookChanges = Changes<Webhook, ReturnType<typeof draftOf>>;
+
+/** The header must be given again with a new URL. */
+function authorizationOf({ seen, draft, changed }: WebhookChanges): string | undefined {
+    return changed.includes("url") && seen.sendsAuthorization ? draft.authorization : undefined;
+}
+
+function save(changes: WebhookChanges) {
+    const { seen, draft, changed } = changes;
+    return raw.updateWebhook({
+        name: seen.name,
+        etag: seen.etag,
+        settings: { url: draft.url, events: typesOf(draft.events) },
+        updateMask: { paths: changed.includes("url") ? ["url", "events"] : ["events"] },
+        authorization: authorizationOf(changes),
+    });
+}
+
+function commandOf(changes: WebhookChanges): string {
+    const { seen, draft, changed } = changes;
+    const authorization = authorizationOf(changes);
+    return webhookCli("update", seen.name, [
+        changed.includes("url") && `--url=${draft.url}`,
+        `--events=${typesOf(draft.events)}`,
         authorization !== undefined && (authorization ? "--authorization-file=-" : "--no-authorization"),
-    ];
-    const updateMask = { paths: isMoved ? ["url", "events"] : ["events"] };
+    ]);
+}
+
+function EditWebhook({ webhook }: { webhook: Webhook }) {
     return (
-        <Action
+        <Edit
             label="Edit…"
-            submit="Save"
             icon={Pencil}
             scope={SCOPE}
-            onOpen={reset}
-            command={webhookCli("update", name, flags)}
-            run={() => raw.updateWebhook({ name, settings, updateMask, authorization, etag: draft.etag }).then(reset)}
+            savesUnchanged={!webhook.makersRecorded}
+            record={webhook}
+            read={() => readWebhook(webhook.name)}
+            draftOf={draftOf}
+            command={commandOf}
+            save={save}
         >
-            <TextField {...URL_FIELD} {...bind("url")} />
-            <TextField {...EVENTS_FIELD} {...bind("events")} />
-            {authorization !== undefined && (
-                <TextField
-                    type="password"
-                    label="Authorization"
-                    hint="The header for the new URL; empty for none. The copied command reads it from standard input."
-                    {...bind("authorization")}
-                />
+            {(form) => (
+                <>
+                    <TextField {...URL_FIELD} {...form.bind("url")} />
+                    <TextField {...EVENTS_FIELD} {...form.bind("events")} />
+                    {authorizationOf(form) !== undefined && (
+                        <TextField
+                            type="password"
+                            label="Authorization"
+                            hint="The header for the new URL; empty for none. The copied command reads it from standard input."
+                            {...form.bind("authorization")}
+                        />
+                    )}
+                </>
             )}
-        </Action>
+        </Edit>
     );
 }
