@@ -1,6 +1,19 @@
 // A room's Overview.
 
-import { MARKUP, assert, clipboard, cluster, gone, look, press, project, see, test, until } from "./rig.mjs";
+import {
+    IS_FIREFOX,
+    MARKUP,
+    assert,
+    clipboard,
+    cluster,
+    gone,
+    look,
+    press,
+    project,
+    see,
+    test,
+    until,
+} from "./rig.mjs";
 
 const acme = await project("overview");
 const [ada, bela, biller] = await Promise.all([
@@ -157,7 +170,9 @@ test("a long history scrolls with few rows in the page, and stays loaded as even
     }
     assert.ok((await table.getByRole("row").count()) < 50);
     assert.equal(Math.round((await height()) / 36), count);
-    console.log(`${await scrollCostMs(table)} ms of processor time for each frame, with ${count} events`);
+    // Only Chromium reports this time.
+    if (!IS_FIREFOX)
+        console.log(`${await scrollCostMs(table)} ms of processor time for each frame, with ${count} events`);
     await long.messages.post("one more");
     await table.evaluate((element) => (element.scrollTop = 0));
     await see(events, "“one more”");

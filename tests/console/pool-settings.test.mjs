@@ -28,7 +28,7 @@ test("an empty list shows code, and a form configures a pool but replaces none",
     assert.equal(await field(dialog(page), "Jobs at once").evaluate((input) => input.checkValidity()), false);
     await field(dialog(page), "Jobs at once").fill("8");
     await press(dialog(page), "Save");
-    await see(dialog(page), "has settings already (Jobs at once: 200)");
+    await see(dialog(page), "was created since you last saw it", "200");
     await look(page, "pool-form");
     await submit(page, "Save", {
         "Name of the queues": "agent",
@@ -65,7 +65,10 @@ test("demand counts ready and running jobs, but no parked or delayed one", async
 test("an edit changes and removes only its own fields, also as a command", async () => {
     await press(page, "Edit settings…");
     await raw.configurePool({ name, settings: { perSecond: 50 } });
-    await submit(page, "Save", { "Jobs at once": "9", "Jobs at once per group": "" });
+    await field(dialog(page), "Jobs at once").fill("9");
+    await field(dialog(page), "Jobs at once per group").fill("");
+    await press(dialog(page), "Save");
+    await submit(page, "Overwrite");
     assert.deepEqual(await stored(), [9, null, 50, 0, 1500, null]);
     await see(card, /^9$/);
     await press(page, "Edit settings…");
@@ -83,7 +86,7 @@ test("another person's change is neither overwritten nor deleted unseen", async 
     await raw.configurePool({ name, settings: { concurrency: 7 } });
     for (let presses = 0; presses < 2; presses++) {
         await field(dialog(page), "Jobs at once").press("Enter");
-        await see(dialog(page), "have changed since you opened this form (Jobs at once: 7)");
+        await see(dialog(page), "has changed since you last saw it", "9 → 7");
     }
     await page.keyboard.press("Escape");
     await see(card, /^7$/);
@@ -91,7 +94,7 @@ test("another person's change is neither overwritten nor deleted unseen", async 
     await see(dialog(page), "jobs at once (7)");
     await raw.configurePool({ name, settings: { perGroup: 3 } });
     await press(dialog(page), "Delete settings");
-    await see(dialog(page), "Jobs at once per group: 3");
+    await see(dialog(page), "Per group", "Delete settings anyway");
     assert.deepEqual(await stored(), [7, 3, 50, 0, null, 250]);
     await page.keyboard.press("Escape");
     await see(card, /^3$/);

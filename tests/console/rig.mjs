@@ -7,7 +7,7 @@ import { ASSETS, startProxy } from "./rig/proxy.mjs";
 import { after, temporaryFolder, until } from "./rig/support.mjs";
 
 export { default as assert } from "node:assert/strict";
-export { axe, clipboard, faults, go, gone, look, open, picture, press, see } from "./rig/browser.mjs";
+export { IS_FIREFOX, axe, clipboard, faults, go, gone, look, open, picture, press, see } from "./rig/browser.mjs";
 export { Node, freeAddress } from "./rig/cluster.mjs";
 export { after, temporaryFolder, test, until } from "./rig/support.mjs";
 export { startProxy };
@@ -16,7 +16,7 @@ export { startProxy };
 export const MARKUP = `<img src=x onerror=alert(1)> <b>bold</b> [link](javascript:alert(1))`;
 
 export const LIBRARY = process.env.CONSOLE_LIBRARY ?? (await buildLibrary(temporaryFolder()));
-export const { library, api, Y } = await import(LIBRARY);
+export const { library, api, getOption, Y } = await import(LIBRARY);
 
 /** The cluster that all files share. */
 export const [cluster] = await Promise.all([startCluster(), browser()]);
@@ -68,13 +68,18 @@ export async function project(name, on = cluster) {
         );
     }
 
+    async function operator() {
+        const key = await on.sh(`conclave keys create --project ${name} --operator --display-name Olga`);
+        return holderOf(key, { CONCLAVE_API_KEY: key });
+    }
+
     async function loseLeader(room) {
         await (await on.leaderOf(room, name)).kill();
     }
 
     const key = await until(() => on.sh(`conclave keys create --project ${name} --display-name Owner`));
     const owner = await holderOf(key, { CONCLAVE_API_KEY: key });
-    return { ...owner, name, key, url, person, loseLeader, go: (page, path) => go(page, url(path)) };
+    return { ...owner, name, key, url, person, operator, loseLeader, go: (page, path) => go(page, url(path)) };
 }
 
 async function http(token, method, url, body) {

@@ -1,4 +1,4 @@
-// Runs test files in one process, so that they share a cluster and a browser: node run.mjs [AREA…]
+// Runs test files in one process, so that they share a cluster and a browser: node run.mjs [--firefox] [AREA…]
 
 import { readdirSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
@@ -11,11 +11,12 @@ import { cleanups, tests } from "./rig/support.mjs";
 const TEST_MS = 900_000;
 const ONLY = new RegExp(process.env.CONSOLE_ONLY ?? "");
 const all = readdirSync(new URL(".", import.meta.url)).flatMap((file) => /(.*)\.test\.mjs$/.exec(file)?.[1] ?? []);
+const chosen = process.argv.slice(2).filter((word) => word !== "--firefox");
 let failures = 0;
 
 process.on("unhandledRejection", (error) => faults.push(`unhandled: ${error?.stack ?? error}`));
 
-for (const area of process.argv.length > 2 ? process.argv.slice(2) : all) {
+for (const area of chosen.length > 0 ? chosen : all) {
     const isLoaded = await attempt(`${area}: setup`, () => import(`./${area}.test.mjs`));
     for (const { name, run } of tests.splice(0)) {
         if (isLoaded && ONLY.test(name)) await attempt(`${area}: ${name}`, run);

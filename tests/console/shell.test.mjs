@@ -203,7 +203,7 @@ test("many tabs share the sign-in and the theme, stay live, and sign out togethe
     await choose("Account", "Sign out");
     for (const tab of tabs) {
         await see(tab, "Sign in to Conclave");
-        assert.equal(await tab.evaluate(() => sessionStorage.length), 0);
+        assert.deepEqual(await tab.evaluate(() => Object.keys(sessionStorage)), ["conclave.era"]);
     }
     await tabs[1].close();
 });

@@ -148,7 +148,7 @@ test("saving the period keeps the bound, and a project without a trash says that
             (await shop.raw.getProject({ name: "projects/trash" })).project.settings.trashPeriod.seconds === 86_400n,
     );
     await press(dialog(owner), "Save");
-    await see(dialog(owner), "have changed since");
+    await see(dialog(owner), "has changed since");
     await press(dialog(owner), "Cancel");
     await see(owner, "kept for 1 d");
     await press(owner, "Edit…");

@@ -18,6 +18,15 @@ fn every_screen_and_rule_of_the_console_works_in_chromium() {
     enclosed(&[Need::Isolation], within, || async { console::run("run.mjs", &[], &binary()?).await });
 }
 
+#[test]
+fn every_screen_and_rule_of_the_console_works_in_firefox() {
+    if let Err(missing) = Kit::find() {
+        return report_skipped(&test_name(), &missing);
+    }
+    let within = Duration::from_secs(3_500);
+    enclosed(&[Need::Isolation], within, || async { console::run("run.mjs", &["--firefox"], &binary()?).await });
+}
+
 /// The gate runs this one area.
 #[test]
 fn messages_appear_live_in_chromium() {

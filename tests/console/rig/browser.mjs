@@ -1,4 +1,4 @@
-// Drives one Chromium, and records what no page may do: throw, break the content policy, or call another host.
+// Drives one Chromium or Firefox, and records what no page may do: throw, break the content policy, or call another host.
 
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -12,6 +12,7 @@ export const require = createRequire(resolve(PACKAGES, "package.json"));
 const AXE = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
 const WIDE = { width: 1440, height: 900 };
 const PHONE = { width: 390, height: 844 };
+export const IS_FIREFOX = process.argv.includes("--firefox");
 export const PICTURES = process.env.CONSOLE_PICTURES;
 
 /** Faults that fail the running test at its end. */
@@ -25,8 +26,37 @@ export function pathOf(program) {
     return paths.find(existsSync);
 }
 
-export function browser() {
-    return (launched ??= require("playwright-core").chromium.launch({
+export const browser = () => (launched ??= IS_FIREFOX ? launchFirefox() : launchChromium());
+
+export function browserEnvironment() {
+    return { PATH: process.env.PATH, HOME: temporaryFolder(), TMPDIR: temporaryFolder(), LANG: "C.UTF-8" };
+}
+
+/** Drives Debian's Firefox over WebDriver BiDi. Firefox calls its maker, so it must have no network. */
+async function launchFirefox() {
+    const firefox = await require("playwright-core").firefox.launch({
+        channel: "moz-firefox",
+        executablePath: pathOf("firefox-esr"),
+        firefoxUserPrefs: { "dom.events.testing.asyncClipboard": true },
+        env: browserEnvironment(),
+    });
+    adaptToFirefox153(firefox._connection.toImpl(firefox));
+    return firefox;
+}
+
+/** Playwright expects two parts of the protocol that this version lacks: colour schemes, and ids of downloads. */
+function adaptToFirefox153({ _browserSession: session, _connection: { _transport: transport } }) {
+    const send = session.send.bind(session);
+    session.send = async (method, params) => method === "emulation.setMediaFeaturesOverride" || send(method, params);
+    const receive = transport.onmessage;
+    transport.onmessage = (message) => {
+        if (message.method?.startsWith("browsingContext.download")) message.params.download ??= message.params.url;
+        receive(message);
+    };
+}
+
+function launchChromium() {
+    return require("playwright-core").chromium.launch({
         executablePath: pathOf("chromium"),
         args: [
             "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
@@ -35,8 +65,10 @@ export function browser() {
             "--font-render-hinting=none",
             "--disable-lcd-text",
         ],
-        env: { PATH: process.env.PATH, HOME: temporaryFolder(), TMPDIR: temporaryFolder(), LANG: "C.UTF-8" },
-    }));
+        // Back must take pages from the cache, as it does for people.
+        ignoreDefaultArgs: ["--disable-back-forward-cache"],
+        env: browserEnvironment(),
+    });
 }
 
 /**
@@ -52,7 +84,7 @@ export async function open(url, { dark = false, phone = false, allow = [], prepa
         colorScheme: dark ? "dark" : "light",
         locale: "en-US",
         timezoneId: "UTC",
-        permissions: ["clipboard-read", "clipboard-write"],
+        permissions: IS_FIREFOX ? [] : ["clipboard-read", "clipboard-write"],
         ...options,
     });
     after(() => context.close());
@@ -128,12 +160,17 @@ export async function look(page, name) {
     const size = page.viewportSize();
     const isDark = await page.evaluate(() => matchMedia("(prefers-color-scheme: dark)").matches);
     const [own, other] = isDark ? ["dark", "light"] : ["light", "dark"];
-    await page.emulateMedia({ colorScheme: other });
+    await setTheme(page, other);
     await inspect(page, `${name}-${other}`);
-    await page.emulateMedia({ colorScheme: own });
+    await setTheme(page, own);
     await page.setViewportSize(PHONE);
     await inspect(page, `${name}-phone`);
     await page.setViewportSize(size);
+}
+
+function setTheme(page, colorScheme) {
+    if (!IS_FIREFOX) return page.emulateMedia({ colorScheme });
+    return page.evaluate((theme) => (document.documentElement.dataset.theme = theme), colorScheme);
 }
 
 async function inspect(page, name) {

@@ -1,8 +1,8 @@
-// Drives Debian's Firefox with Puppeteer, because Playwright needs a build of its own.
+// Drives a Firefox with Puppeteer, beside the browser of the run.
 //
 // Firefox calls its maker, so run it only without a network.
 
-import { faults, pathOf, require } from "./browser.mjs";
+import { browserEnvironment, faults, pathOf, require } from "./browser.mjs";
 import { WAIT_MS, after, temporaryFolder } from "./support.mjs";
 
 /** Starts a Firefox, and returns a function that opens a URL in a new tab and returns Puppeteer's page. */
@@ -14,7 +14,7 @@ export async function startFirefox() {
         executablePath,
         userDataDir: temporaryFolder(),
         timeout: 3 * WAIT_MS,
-        env: { PATH: process.env.PATH, HOME: temporaryFolder(), TMPDIR: temporaryFolder(), LANG: "C.UTF-8" },
+        env: browserEnvironment(),
     });
     after(() => browser.close());
     return async (url) => {

@@ -7,6 +7,7 @@ import { esbuild, stage } from "../../../crates/server/page/web/build/stage.mjs"
 const EXPORTS = `
     export * as library from "./clients/typescript/src/node.ts";
     export * as api from "./clients/typescript/src/generated/api.ts";
+    export { getOption } from "@bufbuild/protobuf";
     export * as Y from "yjs";`;
 /** undici is CommonJS, and requires Node's own modules. */
 const REQUIRE = `import { createRequire } from "node:module"; const require = createRequire(import.meta.url);`;
