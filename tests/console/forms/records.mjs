@@ -230,7 +230,7 @@ function kindsOf({ raw, client }, projectName) {
             },
             change: (n) => team.editTask("t1", { detail: `turn ${n}` }),
         },
-        hold: { read: async () => (await team.hold()).limit, change: (n) => team.setHoldLimit(1000 + 2 * n) },
+        hold: { read: async () => (await team.hold()).limit, change: (n) => team.setHoldLimit(1000 + 10 * n) },
         note: { read: () => team.note("lead", "style"), change: (n) => team.setNote("lead", "style", `probe ${n}`) },
         pad: {
             read: async () => (await team.padEntry("plan")).value,
