@@ -215,7 +215,7 @@ fn api_error_from_refusal(refusal: MetaRefusal) -> ApiError {
             AccessRefusal::NameTaken(_) | AccessRefusal::Restoring(_) | AccessRefusal::ProviderTakenSinceDeletion,
         ) => ApiError::new(ErrorReason::ConditionFailed, message),
         MetaRefusal::Access(AccessRefusal::EtagMismatch) => {
-            ApiError::new(ErrorReason::ConditionFailed, message).with("field", "etag")
+            ApiError::new(ErrorReason::EtagMismatch, message).with("field", "etag")
         }
         MetaRefusal::Access(AccessRefusal::Full { what, limit }) => full(what, limit),
         _ => ApiError::internal("a change of credentials"),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_access::manage::{self, Context};
+use conclave_cluster::access::AccessRefusal;
 use conclave_cluster::apply::apply;
 use conclave_cluster::{Applied, ClusterTable, MetaClientError, MetaCommand, MetaOutcome};
 use conclave_proto::methods::{Call as _, Method};
@@ -140,6 +141,9 @@ async fn commit(authority: &Authority, table: &ClusterTable, command: &MetaComma
     meta.propose(&members, command, COMMIT_TIMEOUT).await.map_err(|error| match error {
         // The command was valid against this gateway's copy of the cluster table. A refusal therefore means that the
         // table has changed in the meantime.
+        MetaClientError::Refused { reason } if reason.contains(&AccessRefusal::EtagMismatch.to_string()) => {
+            ApiError::new(ErrorReason::EtagMismatch, reason).with("field", "etag")
+        }
         MetaClientError::Refused { reason } => ApiError::new(ErrorReason::ConditionFailed, reason),
         error => {
             tracing::warn!(%error, "a change of projects or credentials may not have been committed");

@@ -21,7 +21,7 @@ impl Store {
         }
         if self.head(key).is_some_and(|head| etag(head) != expected) {
             let message = "it has changed since this etag was read: read it again";
-            return Err(Error::new(ErrorReason::ConditionFailed, message).0.with("field", "etag").into());
+            return Err(Error::new(ErrorReason::EtagMismatch, message).0.with("field", "etag").into());
         }
         Ok(())
     }

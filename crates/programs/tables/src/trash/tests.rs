@@ -53,14 +53,14 @@ fn etag_changes_with_each_write_and_life_but_not_with_a_snapshot() {
     let empty = etag_of(&mut room);
     let statements = vec![v1::SqlStatement { sql: "CREATE TABLE t (n)".into(), ..Default::default() }];
     room.call(v1::ExecuteSqlRequest { name: DATABASE.into(), statements, ..Default::default() }).unwrap();
-    assert_eq!(delete(&mut room, &empty), Some(ErrorReason::ConditionFailed));
+    assert_eq!(delete(&mut room, &empty), Some(ErrorReason::EtagMismatch));
 
     let written = etag_of(&mut room);
     let (_, changes) = room.store.snapshot("databases/d").unwrap();
     room.commit(changes);
     assert_eq!(delete(&mut room, &written), None);
     room.call(create).unwrap();
-    assert_eq!(delete(&mut room, &empty), Some(ErrorReason::ConditionFailed));
+    assert_eq!(delete(&mut room, &empty), Some(ErrorReason::EtagMismatch));
 }
 
 #[test]

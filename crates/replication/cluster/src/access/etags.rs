@@ -69,15 +69,8 @@ pub(super) fn apply(
     }
     let unfit = || TableError::new("then", "must change a record that has an etag");
     let change = conditional.then.as_ref().and_then(|then| then.change.clone()).ok_or_else(unfit)?;
-    let before = table.access.of(&command.project).etag_of_target(&change).ok_or_else(unfit)?;
-    let command = ChangeAccess { project: command.project.clone(), now: command.now, change };
-    let mut changed = table.clone();
-    super::apply(&mut changed, &command)?;
-    // A command that is proposed again after a lost reply finds its own result, and must not fail.
-    let is_done = changed.access.of(&command.project).etag_of_target(&command.change).as_ref() == Some(&before);
-    if before != conditional.etag && !is_done {
+    if table.access.of(&command.project).etag_of_target(&change).ok_or_else(unfit)? != conditional.etag {
         return Err(AccessRefusal::EtagMismatch.into());
     }
-    *table = changed;
-    Ok(())
+    super::apply(table, &ChangeAccess { project: command.project.clone(), now: command.now, change })
 }

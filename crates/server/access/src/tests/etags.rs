@@ -2,7 +2,7 @@
 
 use super::*;
 
-const REFUSED: Option<ErrorReason> = Some(ErrorReason::ConditionFailed);
+const REFUSED: Option<ErrorReason> = Some(ErrorReason::EtagMismatch);
 
 fn put(connections: u64, etag: &str) -> v1::PutQuotaRequest {
     let quota = v1::Quota { subject: "rooms/*".into(), connections: Some(connections), ..Default::default() };
@@ -16,7 +16,6 @@ async fn quota_is_changed_and_deleted_only_with_its_present_etag() {
     let first = scene.call(&operator, put(1, "-")).await.unwrap().quota.unwrap().etag;
     assert_eq!(scene.call(&operator, put(2, "-")).await.err(), REFUSED);
     let second = scene.call(&operator, put(2, &first)).await.unwrap().quota.unwrap();
-    assert_eq!(scene.call(&operator, put(2, &first)).await.err(), None, "a repeat finds its own result");
     assert_eq!(scene.call(&operator, put(3, &first)).await.err(), REFUSED);
 
     let delete = |etag| v1::DeleteQuotaRequest { parent: DEMO.into(), subject: "rooms/*".into(), etag };

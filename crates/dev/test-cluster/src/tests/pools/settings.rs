@@ -49,7 +49,7 @@ async fn outdated_etag_neither_changes_nor_deletes_settings() -> Result<()> {
     assert_eq!(cluster.ask(&token, "PATCH pools/q/settings", body(3, &etag)).await?.0, 409);
     let delete = DeletePoolSettingsRequest { name: "pools/q".into(), etag: etag.as_str().unwrap().into() };
     let refused = cluster.owner(crate::PROJECT)?.call(delete).await;
-    assert_eq!(refused.unwrap_err().reason, Some(ErrorReason::ConditionFailed));
+    assert_eq!(refused.unwrap_err().reason, Some(ErrorReason::EtagMismatch));
     assert_eq!(cluster.get("pools/q/settings").await?["settings"]["concurrency"], 2);
     Ok(())
 }
