@@ -95,7 +95,7 @@ impl Folder {
         let stamp = self.stamp(path)?;
         let log = self.log(path, WAL).or_else(|| self.log(path, JOURNAL));
         let Some(log) = log else {
-            std::thread::sleep(stamp.map_or(Duration::ZERO, time_to_settle));
+            pause(stamp.map_or(Duration::ZERO, time_to_settle));
             let is_unchanged = || self.stamp(path).map(|now| now == stamp && self.names(path, database));
             if !is_unchanged()? || self.pending_log(path).is_some() || self.is_written_without_log(path, database) {
                 return Ok(false);
@@ -113,7 +113,7 @@ impl Folder {
     fn is_written_without_log(&self, path: &str, database: &File) -> bool {
         let is_unprotected = hold::is_locked(database) && !side_files(path).iter().any(|side| self.has_writer(side));
         // The next attempt would fail at once too.
-        std::thread::sleep(if is_unprotected { SETTLE_TIME } else { Duration::ZERO });
+        pause(if is_unprotected { SETTLE_TIME } else { Duration::ZERO });
         is_unprotected
     }
 
@@ -138,6 +138,11 @@ fn page_bytes(file: &File) -> Option<u32> {
 
 fn is_page_size(bytes: u32) -> bool {
     bytes.is_power_of_two() && (512..=65_536).contains(&bytes)
+}
+
+#[expect(clippy::disallowed_methods, reason = "a copy blocks its thread, and waits for the clock of the file system")]
+fn pause(time: Duration) {
+    std::thread::sleep(time);
 }
 
 fn time_to_settle(stamp: Stamp) -> Duration {

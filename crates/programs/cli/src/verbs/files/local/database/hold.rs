@@ -14,7 +14,7 @@ use rustix::fs::{AtFlags, Mode, OFlags, RenameFlags, fchmod, fstat, openat, rena
 
 use super::super::writers::take_lease;
 use super::super::{Folder, MissingFolder, OPEN, RESERVED};
-use super::{JOURNAL, WAL_INDEX, read_at};
+use super::{JOURNAL, WAL_INDEX, pause, read_at};
 use crate::verbs::files::last_name;
 
 /// Longest wait for the end of a transaction or a checkpoint. A longer transaction can be copied without a hold.
@@ -76,7 +76,7 @@ fn soon<T>(attempt: impl Fn() -> Option<T>) -> Option<T> {
     let deadline = Instant::now() + WAIT;
     loop {
         match attempt() {
-            None if Instant::now() < deadline => std::thread::sleep(POLL),
+            None if Instant::now() < deadline => pause(POLL),
             result => return result,
         }
     }
