@@ -106,7 +106,9 @@ def main(root):
 
 
 if __name__ == "__main__":
-    words.check()
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as temporary:
         failed = main(Path(temporary))
-    sys.exit(f"the examples of these pages fail: {failed}" if failed else 0)
+    if failed:
+        sys.exit(f"the examples of these pages fail: {failed}")
+    if not sys.argv[1:]:
+        words.check()

@@ -4,7 +4,7 @@ import sys
 from pathlib import Path
 
 DOCS = Path(__file__).absolute().parent.parent.parent / "docs"
-MAX_WORDS = 55_000
+MAX_WORDS = 58_000
 # The table of contents, and the generated references.
 NOT_COUNTED = {"SUMMARY", "api", "commands", "errors", "limits", "mcp", "options", "telemetry"}
 

@@ -63,7 +63,7 @@ fn every_host_and_gateway_flag_sets_an_option() {
                 --container-socket=a --container-folder=a --container-namespace=a --container-sidecar-image=a \
                 --container-server-version=a --container-allowed-images=a --container-capabilities=a \
                 --container-max-memory-mib=a --container-max-cpu-millis=a --container-sidecar-pull-secrets=a \
-                --container-pod-spec=a --route-login-url=a \
+                --container-pod-spec=a --container-keep-awake=a --container-packet-filter --route-login-url=a \
                 --openai-url=a --openai-key=a --anthropic-url=a --anthropic-key=a --livekit-url=a --livekit-key=a \
                 --smtp-listen=a --smtp-tls-cert=a --smtp-tls-key=a --mail-domains=a --mail-relay=a --mail-per-hour=a \
                 --mail-relay-connections=a --model-drain=a --idle-timeout=a --memory-mib=a \
