@@ -123,7 +123,12 @@ test("a provider's form keeps its draft after an error", async () => {
     await see(dialog, "must be an https URL");
     await look(page, "access-provider-form");
     // Nothing calls an issuer before a token names it.
-    await submit({ Issuer: `${cluster.address}/issuer` }, { twice: true });
+    await fill({ Issuer: `${cluster.address}/issuer` });
+    await runCopied();
+    await press(dialog, "Save");
+    await see(dialog, "The provider login exists");
+    await connect(key).raw.deleteIdentityProvider({ name: `${parent}/identityProviders/login` });
+    await submit({}, { twice: false });
     await see(page, "If groups has “leads”");
     await look(page, "access-providers");
     await press(page, "Delete…");
@@ -135,7 +140,10 @@ test("Usage names the nearest quota", async () => {
     await connect(key).raw.putQuota({ parent, quota: { subject: "project", rooms: 10n, storedBytes: 1n << 20n } });
     await acme.go(page, "usage");
     await press(page, "Set quota");
-    await submit({ Name: "checkout", "Stored data": "100 KiB", Connections: "50" });
+    await fill({ Name: "checkout", "Stored data": "100 KiB", Connections: "50" });
+    await runCopied();
+    await connect(key).raw.deleteQuota({ parent, subject: "rooms/checkout" });
+    await submit({}, { twice: false });
     await see(page, /“checkout” has used \d\d% of its quota/, "of 10");
     await look(page, "usage");
     await choose("Room checkout", "Remove");

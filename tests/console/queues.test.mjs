@@ -182,7 +182,9 @@ test("a queue is paused, configured, purged, filled and deleted", async () => {
     await runCopied(dialog);
     assert.equal((await read(emails)).settings.lease.seconds, 45n);
     await dialog.getByLabel("Most items").fill("20000");
-    await submit("Save");
+    // The command has changed the queue since the form opened.
+    await press(dialog, "Save");
+    await submit("Overwrite");
     assert.equal((await read(emails)).settings.maxItems, 20_000n);
     await choose("Purge");
     await submit("Purge");

@@ -143,8 +143,10 @@ test("memory and scratchpad are edited, and a conflict shows both texts", async 
     await look(page, "team-scratchpad");
     await fill("Edit entry", { Text: "by Ada" });
     await agents.frontend("scratchpad_set", { key: "orders-api", value: "by frontend" });
+    await press(dialog, "Save");
     await see(dialog, "− by frontend", "+ by Ada");
-    await submit();
+    await press(dialog, "Overwrite");
+    await dialog.waitFor({ state: "detached" });
     assert.equal((await team.padEntry("orders-api")).by, "@Ada");
 });
 

@@ -2,7 +2,7 @@
 
 import { range, reject, send } from "./queues/fill.mjs";
 import { MARKUP, assert, clipboard, gone, look, press, project, see, test, until } from "./rig.mjs";
-import { copiedCommand, dialog, field, openRow, panel, refuseBundles, submit, tabTo } from "./steps.mjs";
+import { copiedCommand, dialog, field, openRow, panel, submit, tabTo } from "./steps.mjs";
 
 const LAPTOP = { viewport: { width: 1280, height: 800 } };
 const DAY = { seconds: 86_400n };
@@ -117,21 +117,13 @@ test("a double click gives one signal, whose JSON keeps its bytes, and bad JSON 
     await field(dialog(page), "Value").fill(value);
     await dialog(page).getByLabel("Also if").check();
     await look(page, "signal");
-    let calls = 0;
-    await refuseBundles(page);
-    // The two calls have both passed the form's checks before either arrives.
-    await page.route(/SignalJob$/, async (route) => {
-        calls++;
-        await until(() => calls === 2);
-        await route.continue();
-    });
     // Both submissions come before the button can be disabled.
     await dialog(page)
         .locator("form")
         .evaluate((form) => [form.requestSubmit(), form.requestSubmit()]);
     await see(steps, "Got the signal “approval” from Ada");
     assert.deepEqual(await valueOf(ticket, "verdict"), [value, "application/json"]);
-    await page.unrouteAll({ behavior: "wait" });
+    await dialog(page).waitFor({ state: "detached" });
     ticket = await lease("tickets");
     assert.equal(await hasKept(ticket, "approval"), false);
 });

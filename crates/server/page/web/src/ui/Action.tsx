@@ -132,8 +132,17 @@ export function ActionDialog(props: ActionProps & { onClose(): void }) {
     const submit = async () => {
         if (isBlocked) return;
         setError(undefined);
-        typing.isSent = true;
-        if (!(await write.run(props.run, props.done))) return void (typing.isSent = false);
+        // A repeated submission runs nothing, and must not mark the first one's text as unsent.
+        const send = async () => {
+            typing.isSent = true;
+            try {
+                await props.run();
+            } catch (error) {
+                typing.isSent = false;
+                throw error;
+            }
+        };
+        if (!(await write.run(send, props.done))) return;
         if (!typing.isClosed) props.onClose();
         else if (!props.done && !props.isCancellable) toast(`“${label}” is done`);
     };
