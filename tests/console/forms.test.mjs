@@ -7,7 +7,7 @@ import { dialog } from "./steps.mjs";
 
 /** Destructive actions that have no stored record to compare: they name something that never changes, or run SQL. */
 const UNCONDITIONAL = /^(Revoke|Rotate|Purge|Run as write|Cancel job|End…)|queues\/jobs .*Delete/;
-/** Actions that change nothing, or whose call takes a socket, which `watchCalls` does not see. */
+/** Actions that change nothing, or whose call takes the room's session, which `watchCalls` does not see. */
 const UNCOUNTED = /Export|Upload|Signed link|View as/;
 
 const site = await project("forms");
@@ -161,7 +161,7 @@ test("a double click on any button sends one write", () =>
                 await fillRequired();
                 const isEmpty =
                     action.kind === "dialog" && (await describeFields()).some(({ type }) => type === "number");
-                if (action.kind === "edit") await changeOneField();
+                if (action.kind === "edit" || action.label === "Move folder…") await changeOneField();
                 else if (isEmpty) await dialog(page).locator("[type=number]").first().fill("1");
                 button = submitButton();
             }

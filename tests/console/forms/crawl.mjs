@@ -9,6 +9,7 @@ const SWITCHES = /^(view|show|tab|direction|kind)$/;
 /**
  * Runs in the page. Counts the calls under way, and keeps each one out of bundles.
  * While `window.writes` is a list, it takes each write, which then gets an empty answer and reaches no server.
+ * A long write has a socket of its own, and is only counted.
  */
 export function watchCalls(readingMethods) {
     const send = window.fetch;
@@ -16,6 +17,13 @@ export function watchCalls(readingMethods) {
     const success = Uint8Array.of(0, 0, 0, 0, 0, 128, 0, 0, 0, 15, ...new TextEncoder().encode("grpc-status:0\r\n"));
     window.calls = new Set();
     window.answered = new Set();
+    window.WebSocket = class extends WebSocket {
+        constructor(url) {
+            super(url);
+            const method = url.split("/").at(-1);
+            if (method !== "Connect" && !readingMethods.includes(method)) window.writes?.push(method);
+        }
+    };
     window.fetch = async (url, request = {}) => {
         const { pathname } = new URL(url, location.href);
         const method = /^\/conclave\.v1\.\w+\/(\w+)$/.exec(pathname)?.[1];

@@ -55,6 +55,12 @@ function adaptToFirefox153({ _browserSession: session, _connection: { _transport
     };
 }
 
+/** Runs in the page. Playwright fills a field in Firefox by setting its value, which React takes for no change. */
+function insertAsEditorsDo() {
+    const insert = (text) => void document.execCommand("insertText", false, text);
+    Object.defineProperty(window, "__pw_bidiInsertText", { get: () => insert, set() {} });
+}
+
 function launchChromium() {
     return require("playwright-core").chromium.launch({
         executablePath: pathOf("chromium"),
@@ -88,6 +94,7 @@ export async function open(url, { dark = false, phone = false, allow = [], prepa
         ...options,
     });
     after(() => context.close());
+    if (IS_FIREFOX) await context.addInitScript(insertAsEditorsDo);
     context.setDefaultTimeout(WAIT_MS);
     context.setDefaultNavigationTimeout(3 * WAIT_MS);
     const hosts = ["", ...[url, ...allow].map((url) => new URL(url).host)];

@@ -101,8 +101,8 @@ async function writeEach(
     const files = Object.entries(contents);
     const results: WriteResult[] = [];
     try {
-        while (results.length < files.length) {
-            const writes = files.slice(results.length, results.length + BATCH).map((file) => writeOf(...file));
+        for (let start = 0; start < files.length; start += BATCH) {
+            const writes = files.slice(start, start + BATCH).map((file) => writeOf(...file));
             results.push(...(await raw.commit({ parent, writes })).results);
         }
     } catch (cause) {

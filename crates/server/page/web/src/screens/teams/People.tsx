@@ -4,7 +4,22 @@ import { Eye, Plus, Trash2 } from "lucide-react";
 import { type ReactNode, useState } from "react";
 
 import { type Read, can, formatAgo, navigate, paths, usePins, useRead } from "../../data";
-import { Action, Ago, Badge, Banner, Card, Code, Columns, Icon, Loaded, Row, TextField, Who, toast } from "../../ui";
+import {
+    Action,
+    Ago,
+    Badge,
+    Banner,
+    Card,
+    Change,
+    Code,
+    Columns,
+    Icon,
+    Loaded,
+    Row,
+    TextField,
+    Who,
+    toast,
+} from "../../ui";
 import { Undo } from "../trash/Delete";
 import { mesh } from "./commands";
 import { HoldLimit } from "./Hold";
@@ -202,8 +217,14 @@ function DeleteTeam() {
         if (isPinned("team", name)) toggle("team", name);
         navigate(paths.project("teams"));
     };
+    // A team has no revision. Its tasks show whether others have worked in it meanwhile.
+    const read = async () => {
+        const tasks = await api.tasks("all");
+        return Object.fromEntries(tasks.map(({ id, state, title, detail }) => [id, { state, title, detail }]));
+    };
     return (
-        <Action
+        <Change
+            read={read}
             label="Delete team"
             confirmName={name}
             loses="The team’s room moves to the trash, with all agents, messages, tasks, notes, files and documents. They are lost if the project has turned its trash off."
