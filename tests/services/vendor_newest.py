@@ -32,6 +32,8 @@ async def _(stage):
     script = stage.model.script(call=("write_file", {"path": "/done.txt", "text": "done", "overwrite": True}))
     [block] = [block for block in MANUAL.split("```")[1::2] if "process deploy" in block]
     room = stage.name("office")
+    # The manual's first steps end with this, which gives the command line a user.
+    await stage.cli("project activate", stage.options.project)
     for line in block.replace(" office", f" {room}").splitlines()[1:]:
         _, verb, *words = shlex.split(line)
         await stage.cli(verb, *({"prompt": script.question} if "prompt" in word else word for word in words))
