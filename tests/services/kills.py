@@ -66,7 +66,7 @@ def killed_workers_leave_each_service_once_and_then_nothing(cluster):
     cluster.cli("services delete - shared")
     # Files without a container are found by a check that runs once a minute.
     wait_until_files_are_gone(cluster, (*OWN_FOLDERS, "copies/"))
-    # The copies for the next start go with their rooms.
+    # The copies for the next start go once their rooms are erased.
     for room in cluster.cli("rooms list"):
-        cluster.raw("DELETE", room["name"].removeprefix("rooms/"))
+        cluster.raw("DELETE", room["name"].removeprefix("rooms/") + "?purge=true")
     wait_until_files_are_gone(cluster, OWN_FOLDERS)
