@@ -1,6 +1,6 @@
 // The screen Documents.
 
-import { MARKUP, Y, assert, cluster, gone, look, open, press, project, see, test, until } from "./rig.mjs";
+import { IS_FIREFOX, MARKUP, Y, assert, cluster, gone, look, open, press, project, see, test, until } from "./rig.mjs";
 import { choose, dialog, field, openRow, runShownCode, submit } from "./steps.mjs";
 
 const shop = await project("documents");
@@ -69,7 +69,8 @@ test("two people see each other's text and cursors, also by a link of the earlie
     await shows(page, other);
     await savedAfter(other);
     await see(cursors(page), "Bela");
-    await see(cursors(other), "Ada");
+    // Only one window of Firefox has the focus, and an editor without it announces no cursor.
+    if (!IS_FIREFOX) await see(cursors(other), "Ada");
     await look(page, "documents");
 });
 

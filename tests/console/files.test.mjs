@@ -1,6 +1,7 @@
 // The screen Files.
 
 import { randomBytes } from "node:crypto";
+import { readFileSync } from "node:fs";
 
 import { MARKUP, assert, look, press, project, see, test, until } from "./rig.mjs";
 import {
@@ -28,7 +29,7 @@ test("another person's files appear live, and previews run nothing", async () =>
     await room.files.write("<b>.svg", `<svg onload="alert(1)">${MARKUP}</svg>`, { contentType: "image/svg+xml" });
     await openRow(page, "<b>.svg");
     await see(panel(page), MARKUP);
-    await room.files.write("screen.png", await page.screenshot({ caret: "initial" }));
+    await room.files.write("screen.png", readFileSync(new URL("../../docs/console/room.png", import.meta.url)));
     await openRow(page, "screen.png");
     await until(() => page.getByAltText("Preview").evaluate((image) => image.naturalWidth > 0));
     await look(page, "files");

@@ -2,7 +2,7 @@
 
 import { readFile } from "node:fs/promises";
 
-import { clipboard, look, press, see } from "./rig.mjs";
+import { IS_FIREFOX, clipboard, look, press, see } from "./rig.mjs";
 
 export const dialog = (page) => page.getByRole("dialog").last();
 export const panel = (page) => page.getByRole("complementary", { name: "Details" });
@@ -25,12 +25,18 @@ export async function submit(page, button, fields = {}) {
     await dialog(page).waitFor({ state: "detached" });
 }
 
+function precedesFocus(element) {
+    const position = document.activeElement.compareDocumentPosition(element.getRootNode().host ?? element);
+    return Boolean(position & Node.DOCUMENT_POSITION_PRECEDING);
+}
+
 /** Presses Tab until `target` has the focus. Fails if that takes more presses than a person would spend. */
 export async function tabTo(page, target, limit = 50) {
     await target.waitFor();
     for (let presses = 0; presses <= limit; presses++) {
         if (await target.evaluate((element) => element.matches(":focus"))) return;
-        await page.keyboard.press("Tab");
+        // In Firefox, Tab does not lead from the end of the page to its start.
+        await page.keyboard.press(IS_FIREFOX && (await target.evaluate(precedesFocus)) ? "Shift+Tab" : "Tab");
     }
     throw new Error(`${limit} presses of Tab do not reach ${target}`);
 }

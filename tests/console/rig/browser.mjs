@@ -12,6 +12,8 @@ export const require = createRequire(resolve(PACKAGES, "package.json"));
 const AXE = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
 const WIDE = { width: 1440, height: 900 };
 const PHONE = { width: 390, height: 844 };
+/** Browsers also report refused and broken calls, which tests cause on purpose. */
+const BROKEN_CALL = /^(Failed to load resource|WebSocket|Firefox can’t establish a connection|The connection to ws)/;
 export const IS_FIREFOX = process.argv.includes("--firefox");
 export const PICTURES = process.env.CONSOLE_PICTURES;
 
@@ -101,10 +103,12 @@ export async function open(url, { dark = false, phone = false, allow = [], prepa
     const checkHost = (call) =>
         hosts.includes(new URL(call.url()).host) || faults.push(`foreign request: ${call.url()}`);
     context.on("request", checkHost);
-    context.on("weberror", (event) => faults.push(`page error: ${event.error().stack || event.error()}`));
+    context.on("weberror", (event) => {
+        const error = event.error();
+        if (!BROKEN_CALL.test(error.message)) faults.push(`page error: ${error.stack || error}`);
+    });
     context.on("console", (message) => {
-        // Chromium also logs refused and broken calls, which tests cause on purpose.
-        const isNetwork = /^(Failed to load resource|WebSocket)/.test(message.text());
+        const isNetwork = BROKEN_CALL.test(message.text());
         if (message.type() === "error" && !isNetwork) faults.push(`logged error: ${message.text()}`);
     });
     context.on("page", (page) => pages.add(page.on("websocket", checkHost).on("close", () => pages.delete(page))));
@@ -156,7 +160,8 @@ export async function axe(page, name = page.url()) {
 
 /** Saves NAME.png, if pictures are wanted. */
 export async function picture(page, name) {
-    if (!PICTURES) return;
+    // In Firefox, a screenshot adds a style element, which breaks the content policy.
+    if (!PICTURES || IS_FIREFOX) return;
     await page.evaluate(() => document.querySelector(".toast")?.togglePopover(false));
     await page.screenshot({ path: join(PICTURES, `${name}.png`), caret: "initial", timeout: 3 * WAIT_MS });
 }
