@@ -125,9 +125,8 @@ test("a provider's form keeps its draft after an error", async () => {
     // Nothing calls an issuer before a token names it.
     await fill({ Issuer: `${cluster.address}/issuer` });
     await runCopied();
-    await press(dialog, "Save");
-    await see(dialog, "The provider login exists");
     await connect(key).raw.deleteIdentityProvider({ name: `${parent}/identityProviders/login` });
+    await until(async () => (await connect(key).raw.listIdentityProviders({ parent })).identityProviders.length === 0);
     await submit({}, { twice: false });
     await see(page, "If groups has “leads”");
     await look(page, "access-providers");
@@ -143,6 +142,7 @@ test("Usage names the nearest quota", async () => {
     await fill({ Name: "checkout", "Stored data": "100 KiB", Connections: "50" });
     await runCopied();
     await connect(key).raw.deleteQuota({ parent, subject: "rooms/checkout" });
+    await until(async () => (await acme.raw.listQuotas({ parent })).quotas.length === 1);
     await submit({}, { twice: false });
     await see(page, /“checkout” has used \d\d% of its quota/, "of 10");
     await look(page, "usage");

@@ -60,6 +60,7 @@ test("a route gains and loses rules, is paused, and is deleted", async () => {
     await field(dialog(page), "Port").fill("8080");
     await ada.sh(await copiedCommand(page));
     await press(dialog(page), "Cancel");
+    await see(panel(page), "port 8080");
     await choose(page, "Route actions", "Pause");
     await submit(page, "Pause");
     await see(panel(page), "folder site", "queue orders", "Not needed", "port 8080", "Paused");

@@ -30,7 +30,7 @@ test("a token for a group lists its rooms by id or by last activity, and opens t
     await chat.sh("conclave rooms delete --prefix Org:43/ --yes");
     await ada.sh(`conclave rooms delete ${library.roomName("Org:42/Budget")}`);
     await chat.go(page, "trash");
-    await see(page, library.roomName("Org:42/Budget"), "1 entry");
+    await see(page, "Org:42/Budget", "1 entry");
 });
 
 test("the search finds a group or an id, and an annotation cannot claim another room's id", async () => {

@@ -1,7 +1,7 @@
 // The screen Schedules.
 
 import { MARKUP, assert, look, press, project, see, test } from "./rig.mjs";
-import { choose, copiedCommand, field, openRow, panel, runShownCode, submit } from "./steps.mjs";
+import { choose, copiedCommand, dialog, field, openRow, panel, runShownCode, submit } from "./steps.mjs";
 
 const shop = await project("schedules");
 const [ada, bela] = await Promise.all([shop.person("Ada"), shop.person("Bela")]);
@@ -33,7 +33,10 @@ test("an edit keeps the next run, and its command works", async () => {
     await field(page, "Body").fill("it's time");
     await ada.sh(await copiedCommand(page));
     assert.equal(Buffer.from((await stored("report")).settings.body).toString(), "it's time");
-    await submit(page, "Save", { Queue: "reports" });
+    // The command has changed the schedule since the form opened.
+    await field(dialog(page), "Queue").fill("reports");
+    await press(dialog(page), "Save");
+    await submit(page, "Overwrite");
     await see(panel(page), "reports");
     assert.deepEqual((await stored("report")).nextRunTime, before.nextRunTime);
     await choose(page, "Schedule actions", "Pause");

@@ -23,7 +23,7 @@ test("a deletion says where it goes, spares a newer file, and is undone once by 
     await look(page, "trash-delete");
     await room.files.write("menu.txt", "stew");
     await press(dialog(page), "Delete");
-    await see(dialog(page), "was replaced");
+    await see(dialog(page), "has changed since you last saw it");
     await press(dialog(page), "Cancel");
     await see(panel(page), "stew");
     await choose(page, "File actions", "Delete");

@@ -40,7 +40,7 @@ export function Hosts(props: ViewProps) {
     const host = props.cluster.hosts.find((host) => idOf(host) === selected);
     const problem: Column<ClusterHost> = {
         title: "Problem",
-        cell: (host) => host.problem || "–",
+        cell: ({ problem, diskProblem }) => problem || (diskProblem ? `the disk ${diskProblem}` : "–"),
         className: "muted",
         wideOnly: true,
     };

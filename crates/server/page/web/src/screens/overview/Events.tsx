@@ -56,7 +56,9 @@ export function Events({ feed, around, roles, hasUsedQueues, onNow }: EventsProp
     const { room, parent } = useRoom();
     const described = useCall("getRoom", { name: parent, withSummary: true }, { enabled: can("rooms.read") });
     const { documentCount, entryCount, messageCount, fileCount } = described.data?.room?.summary ?? {};
-    const hasContent = hasUsedQueues || [documentCount, entryCount, messageCount, fileCount].some(Boolean);
+    // The list also lacks the events that the caller may not read.
+    const counts = { sync: documentCount, state: entryCount, messaging: messageCount, files: fileCount };
+    const hasContent = hasUsedQueues || Object.entries(counts).some(([name, count]) => count && can(`${name}.read`));
     const [search, setSearch] = useParam("q");
     const [opened, open] = useParam("event");
     const [heartbeats, setHeartbeats] = useParam("heartbeats");
