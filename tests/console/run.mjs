@@ -11,6 +11,8 @@ import { cleanups, tests } from "./rig/support.mjs";
 const TEST_MS = 900_000;
 const ONLY = new RegExp(process.env.CONSOLE_ONLY ?? "");
 const all = readdirSync(new URL(".", import.meta.url)).flatMap((file) => /(.*)\.test\.mjs$/.exec(file)?.[1] ?? []);
+// This long test opens no page, so the run in Chromium suffices.
+if (process.argv.includes("--firefox")) all.splice(all.indexOf("pools"), 1);
 const chosen = process.argv.slice(2).filter((word) => word !== "--firefox");
 let failures = 0;
 
