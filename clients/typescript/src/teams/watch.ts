@@ -1,6 +1,7 @@
 // Keeps a team's state and recent history up to date, across lost connections.
 
 import type { Connection } from "../connection.js";
+import { FieldInvalid } from "../generated/errors.js";
 import type { Abortable } from "../waiting.js";
 import { Recovery, TeamError, urlOf } from "./http.js";
 import { TeamState } from "./state.js";
@@ -67,6 +68,9 @@ export async function* watch(
     const signal = AbortSignal.any([connection.closing, ...(options.signal ? [options.signal] : [])]);
     const recovery = new Recovery(connection);
     let recent = options.recent ?? 0;
+    // The gateway would refuse the handshake, which a WebSocket cannot tell from an outage.
+    if (!Number.isSafeInteger(recent) || recent < 0)
+        throw new FieldInvalid("recent must be a whole number, 0 or more", { metadata: { field: "recent" } });
     let shown: TeamView | undefined;
     // The revision at which `shown` can be resumed. Without one, a new view is loaded.
     let after: number | undefined;
