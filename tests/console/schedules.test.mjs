@@ -1,6 +1,6 @@
 // The screen Schedules.
 
-import { MARKUP, assert, look, press, project, see, test } from "./rig.mjs";
+import { IS_FIREFOX, MARKUP, assert, look, press, project, see, test } from "./rig.mjs";
 import { choose, copiedCommand, dialog, field, openRow, panel, runShownCode, submit } from "./steps.mjs";
 
 const shop = await project("schedules");
@@ -18,8 +18,11 @@ test("a schedule is created and run once by a double click, beside that of anoth
     await see(page, "Every 1 h", MARKUP, "-02-29 09:00:00", "Sent by hand");
     // The second click of a slow double click comes after the write has ended.
     await page.getByRole("button", { name: "Run now", disabled: false }).hover();
-    await page.mouse.down({ clickCount: 2 });
-    await page.mouse.up({ clickCount: 2 });
+    // Firefox counts clicks by itself, and would take this one for a new intention.
+    if (!IS_FIREFOX) {
+        await page.mouse.down({ clickCount: 2 });
+        await page.mouse.up({ clickCount: 2 });
+    }
     assert.match(await bela.sh("conclave room queue peek checkout emails"), /<img src/);
     await look(page, "schedules");
     assert.equal((await ada.raw.getQueue({ name: "rooms/checkout/queues/emails" })).queue.size, 1n);
