@@ -26,6 +26,11 @@ fn options() -> RaftOptions {
 /// Lets the hosts 1 and 2 announce the sizes of their snapshots.
 fn announce_sizes(cluster: &Cluster) {
     [1, 2].iter().for_each(|host| cluster.hosts[host].engine.limit_disk(1 << 40, 0));
+    // The leaders already try to reach host 3, so a transfer without a size can still be on its way.
+    cluster.network.intercept(Some(Box::new(|call| {
+        let part = (call.kind == SNAPSHOT_PART).then(|| RaftSnapshotPart::decode(call.body.clone()).expect("a part"));
+        part.is_none_or(|part| part.sequence > 0 || part.expected_bytes > 0).then_some(call)
+    })));
 }
 
 #[tokio::test(flavor = "multi_thread")]

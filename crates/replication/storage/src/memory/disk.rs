@@ -56,9 +56,10 @@ impl MemoryEngine {
     }
 
     pub(super) fn measure_disk(&self) {
-        if self.is_disk_limited() {
-            let stored_bytes = self.state_bytes();
-            self.disk.lock().stored_bytes = stored_bytes;
+        // The lock is held while counting, so that an older count cannot replace a newer one.
+        let mut disk = self.disk.lock();
+        if disk.empty.is_some() {
+            disk.stored_bytes = self.state_bytes();
         }
     }
 
