@@ -1,9 +1,9 @@
 // Scripted agents, which call the real MCP endpoint.
 
-import { after, cluster } from "../rig.mjs";
+import { after, cluster as shared } from "../rig.mjs";
 
 /** Returns a function that calls a tool as the agent, and returns the answer or the tool's error. */
-export function agentOf(token, team, name, editor = "Claude Code") {
+export function agentOf(token, team, name, { editor = "Claude Code", cluster = shared } = {}) {
     const ended = new AbortController();
     after(() => ended.abort());
     return async (tool, input = {}) => {
@@ -37,7 +37,7 @@ export async function playStorefront(team, token) {
     };
     for (const [name, role] of Object.entries(roles)) await team.addAgent(name, role);
     const [lead, backend, frontend, tester] = [["lead"], ["backend"], ["frontend", "Cursor"], ["tester", "Codex"]].map(
-        (who) => agentOf(token, team.name, ...who),
+        ([name, editor]) => agentOf(token, team.name, name, { editor }),
     );
     const work = async (agent, title, report, more) => {
         const task = (await lead("add_task", { title })).task.id;
