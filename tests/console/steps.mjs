@@ -41,6 +41,15 @@ export async function tabTo(page, target, limit = 50) {
     throw new Error(`${limit} presses of Tab do not reach ${target}`);
 }
 
+/** Drags an element onto another. Firefox starts a drag with a driven mouse but never drops, so it gets the events. */
+export async function drag(source, target) {
+    if (!IS_FIREFOX) return source.dragTo(target);
+    const dataTransfer = await source.evaluateHandle(() => new DataTransfer());
+    await source.dispatchEvent("dragstart", { dataTransfer });
+    for (const type of ["dragenter", "dragover", "drop"]) await target.dispatchEvent(type, { dataTransfer });
+    await source.dispatchEvent("dragend", { dataTransfer });
+}
+
 export async function choose(page, menu, name) {
     await press(page, menu);
     await page.getByRole("menuitem", { name }).click();

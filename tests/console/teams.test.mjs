@@ -1,6 +1,7 @@
 // The screens of teams: an owner, a second person and a spectator, beside scripted agents.
 
 import { MARKUP, assert, clipboard, cluster, gone, look, open, press, project, see, test, until } from "./rig.mjs";
+import { drag } from "./steps.mjs";
 import { agentOf, playStorefront } from "./teams/agents.mjs";
 
 const site = await project("studio");
@@ -115,7 +116,7 @@ test("a second person and a spectator see changes live, and users' text as text"
 });
 
 test("tasks move by dragging and by keyboard", async () => {
-    await page.getByRole("button", { name: "Write the release notes" }).dragTo(group("Done"));
+    await drag(page.getByRole("button", { name: "Write the release notes" }), group("Done"));
     await submit();
     await see(group("Done", second), "Write the release notes");
     await page.getByRole("button", { name: "Upgrade the payment library" }).press("Shift+ArrowLeft");

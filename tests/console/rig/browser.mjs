@@ -14,6 +14,8 @@ const WIDE = { width: 1440, height: 900 };
 const PHONE = { width: 390, height: 844 };
 /** Browsers also report refused and broken calls, which tests cause on purpose. */
 const BROKEN_CALL = /^(Failed to load resource|WebSocket|Firefox can’t establish a connection|The connection to ws)/;
+/** Firefox asks for an icon for a page that names none, such as that of a signed link, and reports the refusal. */
+const REFUSED_ICON = /^Content-Security-Policy: .*\(img-src\) at http:\/\/[^/]+\/favicon\.ico /;
 export const IS_FIREFOX = process.argv.includes("--firefox");
 export const PICTURES = process.env.CONSOLE_PICTURES;
 
@@ -42,7 +44,9 @@ async function launchFirefox() {
         firefoxUserPrefs: { "dom.events.testing.asyncClipboard": true },
         env: browserEnvironment(),
     });
-    adaptToFirefox153(firefox._connection.toImpl(firefox));
+    const internals = firefox._connection.toImpl(firefox);
+    activateBeforeKeys(internals);
+    adaptToFirefox153(internals);
     return firefox;
 }
 
@@ -54,6 +58,21 @@ function adaptToFirefox153({ _browserSession: session, _connection: { _transport
     transport.onmessage = (message) => {
         if (message.method?.startsWith("browsingContext.download")) message.params.download ??= message.params.url;
         receive(message);
+    };
+}
+
+/** Brings a window to the front before it gets a key, as a person does. Behind another, Enter presses no button. */
+function activateBeforeKeys({ _browserSession: session }) {
+    const sessions = Object.getPrototypeOf(session);
+    const { send } = sessions;
+    let front;
+    sessions.send = async function (method, params) {
+        if (/^browsingContext\.(activate|close|create)$|^browser\./.test(method)) front = undefined;
+        if (method === "input.performActions" && params.actions[0].type === "key" && params.context !== front) {
+            await send.call(this, "browsingContext.activate", { context: params.context });
+            front = params.context;
+        }
+        return send.call(this, method, params);
     };
 }
 
@@ -105,7 +124,8 @@ export async function open(url, { dark = false, phone = false, allow = [], prepa
     context.on("request", checkHost);
     context.on("weberror", (event) => {
         const error = event.error();
-        if (!BROKEN_CALL.test(error.message)) faults.push(`page error: ${error.stack || error}`);
+        if (BROKEN_CALL.test(error.message) || REFUSED_ICON.test(error.message)) return;
+        faults.push(`page error: ${error.stack || error}`);
     });
     context.on("console", (message) => {
         const isNetwork = BROKEN_CALL.test(message.text());
