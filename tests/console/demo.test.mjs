@@ -1,6 +1,7 @@
 // `conclave dev --demo`: its link opens everything, and its programs do real work.
 
 import { assert, connect, go, look, open, see, temporaryFolder, test, until } from "./rig.mjs";
+import { PICTURES } from "./rig/browser.mjs";
 import { dev, linkOf } from "./rig/dev.mjs";
 import { ASSETS, startProxy } from "./rig/proxy.mjs";
 
@@ -28,8 +29,8 @@ const invoiced = async () => (await read("state/totals/invoices")).entry.json;
 await start();
 
 test("the printed link opens the room, the team, the parc room and the cluster", async () => {
-    // The picture for the docs needs some history.
-    await until(async () => (await invoiced()) >= 290, 600_000);
+    // The picture for the docs needs four minutes of history.
+    await until(async () => (await invoiced()) >= (PICTURES ? 290 : 20), 600_000);
     const url = ASSETS ? await startProxy(address) : address;
     const page = await open(link.replace(address, url));
     await see(page, /dead letter/, "Committed 4 writes", "biller-1", "runbook");
