@@ -1,5 +1,7 @@
 //! Maps the claims of a verified token to a participant and its rights, by the provider's rules.
 
+use std::collections::BTreeSet;
+
 use conclave_auth::{AccessibleRooms, Claims, Rank, Rights, Role};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ClaimCondition, ErrorReason, IdentityProvider, IdentityRule};
@@ -9,6 +11,9 @@ use serde_json::Value;
 use crate::guard::configured_rules;
 use crate::names::{escape_subject, is_email, name_claim};
 use crate::token::{JsonObject, as_list, find_claim};
+
+/// Maximum number of claims that a refusal names. Its message must fit in a gRPC trailer.
+const MAX_NAMED_CLAIMS: usize = 4;
 
 /// Converts a provider's token to Conclave's claims, using the provider's first rule that matches the token.
 pub fn claims_from_provider_token(
@@ -20,7 +25,7 @@ pub fn claims_from_provider_token(
     let participant = participant(token, provider)?;
     let matching =
         configured_rules(provider).iter().find_map(|rule| Some((rule, rooms_granted_by_rule(rule, token, provider)?)));
-    let (rule, rooms) = matching.ok_or_else(|| ApiError::scope_missing("claims that match a rule of its provider"))?;
+    let (rule, rooms) = matching.ok_or_else(|| no_matching_rule(token, provider))?;
     // The rule may name a role or a scope that this gateway does not know, if a gateway of a newer version stored the
     // rule.
     let unknown = || invalid("the provider's rule for this token has a role or scope that this gateway does not know");
@@ -135,6 +140,19 @@ fn equals(claim: &Value, text: &str) -> bool {
         Value::Number(claim) => claim.to_string().as_str() == text,
         Value::Null | Value::Array(_) | Value::Object(_) => false,
     }
+}
+
+/// Returns the error for a token that matches no rule. It names absent claims, but no value that a rule expects.
+fn no_matching_rule(token: &JsonObject, provider: &IdentityProvider) -> ApiError {
+    let claims = configured_rules(provider).iter().flat_map(claims_of_rule).map(String::as_str);
+    let absent: BTreeSet<&str> =
+        claims.filter(|claim| !claim.is_empty() && find_claim(token, claim).is_none()).collect();
+    let named: Vec<&str> = absent.into_iter().take(MAX_NAMED_CLAIMS).collect();
+    let mut error = ApiError::scope_missing("claims that match a rule of its provider");
+    if !named.is_empty() {
+        error.message = format!("{}, and has no claim {}", error.message, named.join(" or "));
+    }
+    error
 }
 
 fn invalid(message: impl Into<String>) -> ApiError {

@@ -77,6 +77,25 @@ async fn claim_condition_matches_a_string_a_list_element_a_word_of_the_scope_or_
 }
 
 #[tokio::test]
+async fn token_that_matches_no_rule_is_told_which_claims_it_lacks() {
+    let mut provider = TestProvider::start().await;
+    let conditions = vec![condition("realm.roles", "staff")];
+    provider.settings.rules = vec![
+        IdentityRule { conditions: conditions.clone(), room_claim: "team".into(), ..Default::default() },
+        IdentityRule { conditions, ..Default::default() },
+    ];
+    let rows = [
+        (json!({}), "its provider, and has no claim realm.roles or team"),
+        (json!({"team": "red"}), "its provider, and has no claim realm.roles"),
+        (json!({"team": "red", "realm": {"roles": ["guest"]}}), "its provider"),
+    ];
+    for (claims, end) in rows {
+        let error = provider.verify(&provider.token(claims)).await.unwrap_err();
+        assert!(error.reason == ScopeMissing && error.message.ends_with(end), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn participant_claim_must_be_a_valid_name_and_an_email_must_be_verified() {
     let mut provider = TestProvider::start().await;
     provider.settings.participant_prefix = "sso:".into();
