@@ -35,8 +35,19 @@ thread_local! {
 pub fn share_task<F: Future>(own: F) -> impl Future<Output = F::Output> {
     // Without the box, the task would have space for `own` twice.
     let mut own = Box::pin(own);
-    let mut task = SharedTask::new();
-    std::future::poll_fn(move |cx| task.poll(own.as_mut(), cx))
+    let mut shared: Option<SharedTask> = None;
+    std::future::poll_fn(move |cx| {
+        // Most tasks serve a unary call, which nothing joins. They need no queue.
+        if shared.is_none() {
+            let joining = Joining::begin();
+            let polled = own.as_mut().poll(cx);
+            joining.take().into_iter().for_each(|future| shared.get_or_insert_with(SharedTask::new).add(future));
+            if polled.is_ready() {
+                return polled;
+            }
+        }
+        shared.as_mut().map_or(Poll::Pending, |task| task.poll(own.as_mut(), cx))
+    })
 }
 
 /// Runs `future` in the enclosing [shared task](share_task), or else in a task of its own.
@@ -86,7 +97,7 @@ struct SharedTask {
     others: BTreeMap<u64, (BoxFuture<'static, ()>, Arc<Member>)>,
     last_number: u64,
     /// Takes over the other futures when this task ends.
-    runtime: Option<Handle>,
+    runtime: Handle,
 }
 
 #[derive(Default)]
@@ -139,7 +150,8 @@ impl Member {
 impl SharedTask {
     fn new() -> SharedTask {
         let queue = Arc::default();
-        SharedTask { own: Member::woken(OWN, &queue), queue, others: BTreeMap::new(), last_number: OWN, runtime: None }
+        let own = Member::woken(OWN, &queue);
+        SharedTask { own, queue, others: BTreeMap::new(), last_number: OWN, runtime: Handle::current() }
     }
 
     fn poll<F: Future>(&mut self, mut own: Pin<&mut F>, cx: &mut Context<'_>) -> Poll<F::Output> {
@@ -178,7 +190,6 @@ impl SharedTask {
     }
 
     fn add(&mut self, future: BoxFuture<'static, ()>) {
-        self.runtime.get_or_insert_with(Handle::current);
         self.last_number += 1;
         self.others.insert(self.last_number, (future, Member::woken(self.last_number, &self.queue)));
     }
@@ -186,9 +197,8 @@ impl SharedTask {
 
 impl Drop for SharedTask {
     fn drop(&mut self) {
-        let Some(runtime) = &self.runtime else { return };
         for (future, _) in std::mem::take(&mut self.others).into_values() {
-            runtime.spawn(future);
+            self.runtime.spawn(future);
         }
     }
 }
