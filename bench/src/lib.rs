@@ -20,6 +20,7 @@ pub mod flags;
 pub mod host_status;
 pub mod idle;
 pub mod jobs;
+pub mod libraries;
 pub mod load;
 pub mod mesh;
 pub mod moves;

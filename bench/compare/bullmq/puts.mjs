@@ -38,4 +38,4 @@ await Promise.all(Array.from({ length: clients }, repeat));
 const { user, system } = process.cpuUsage(cpuBefore);
 
 await client.close();
-console.log(JSON.stringify({ latencies_us: latencies, cpu_us_per_put: Math.round((user + system) / puts) }));
+console.log(JSON.stringify({ latencies_us: latencies, puts, cpu_us_per_put: Math.round((user + system) / puts) }));

@@ -4,20 +4,16 @@
 //! empty handler, and prints `{"seconds": …, "version": …}` for the draining.
 
 pub mod puts;
-mod python;
-mod typescript;
 
 use std::path::Path;
-use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
 use conclave_bench::bench::Bench;
+use conclave_bench::libraries::{install_python, install_typescript, node_command, run_program};
 use conclave_bench::ratio::{Ratios, median};
 use conclave_bench::report::{OURS, Row, Target};
 use conclave_tests::cluster::free_address;
 use conclave_workload::patience::eventually;
-use serde_json::Value;
-use tokio::process::Command;
 
 use crate::comparison::run_systems_alternately;
 use crate::nats::{Fsync, Nats};
@@ -28,11 +24,13 @@ const CONCURRENCY: u32 = 64;
 const ROUNDS: usize = 5;
 /// Durability label of the result rows.
 const FSYNC: &str = "always";
+/// Environment variable that names the folder in which BullMQ is installed.
+const BULLMQ: &str = "CONCLAVE_BULLMQ";
 const GROUPS: [Group; 4] = [
-    Group { name: "typescript", install: typescript::pair, jobs: JOBS, target: Some(1.0) },
-    Group { name: "python", install: python::pair, jobs: JOBS, target: Some(1.0) },
-    Group { name: "pool", install: |folder| typescript::pool(folder, 30), jobs: JOBS, target: Some(1.3) },
-    Group { name: "sparse-pool", install: |folder| typescript::pool(folder, 1), jobs: 10_000, target: None },
+    Group { name: "typescript", install: typescript, jobs: JOBS, target: Some(1.0) },
+    Group { name: "python", install: python, jobs: JOBS, target: Some(1.0) },
+    Group { name: "pool", install: |folder| pool(folder, 30), jobs: JOBS, target: Some(1.3) },
+    Group { name: "sparse-pool", install: |folder| pool(folder, 1), jobs: 10_000, target: None },
 ];
 
 struct Group {
@@ -45,7 +43,7 @@ struct Group {
 }
 
 /// The command lines of the two programs of one group.
-pub struct Pair {
+struct Pair {
     ours: Vec<String>,
     theirs: Vec<String>,
     rival: Rival,
@@ -78,6 +76,24 @@ pub async fn run(names: &[String]) -> Result<Vec<Row>> {
         }
     }
     Ok(rows)
+}
+
+fn python(folder: &Path) -> Result<Pair> {
+    let command = install_python(folder)?;
+    Ok(Pair { ours: command("ours.py"), theirs: command("theirs.py"), rival: Rival::NatsPy })
+}
+
+fn typescript(folder: &Path) -> Result<Pair> {
+    beside_bullmq(install_typescript(folder, "ours.mjs")?)
+}
+
+fn pool(folder: &Path, jobs_per_room: u32) -> Result<Pair> {
+    beside_bullmq([install_typescript(folder, "pool.mjs")?, vec![jobs_per_room.to_string()]].concat())
+}
+
+fn beside_bullmq(ours: Vec<String>) -> Result<Pair> {
+    let bullmq = std::env::var(BULLMQ).context("start this with `cargo xtask bench libraries`")?;
+    Ok(Pair { ours, theirs: node_command("theirs.mjs", Path::new(&bullmq))?, rival: Rival::BullMq })
 }
 
 async fn compare(group: &Group, pair: &Pair) -> Result<Vec<Row>> {
@@ -132,14 +148,4 @@ async fn measure(program: &[String], jobs: u32, address: &str, token: &str) -> R
     let rate = f64::from(jobs) / result["seconds"].as_f64().context("the result has no `seconds`")?;
     println!("  {rate:.0} jobs/s");
     Ok(Turn { rate, version: result["version"].as_str().unwrap_or_default().to_owned() })
-}
-
-/// Returns the JSON that the program prints.
-async fn run_program(program: &[String], arguments: &[String], token: &str) -> Result<Value> {
-    let (binary, first_arguments) = program.split_first().context("an empty command")?;
-    let mut command = Command::new(binary);
-    command.args(first_arguments).args(arguments);
-    let output = command.env("CONCLAVE_TOKEN", token).stdin(Stdio::null()).kill_on_drop(true).output().await?;
-    ensure!(output.status.success(), "{program:?} failed: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(serde_json::from_slice(&output.stdout)?)
 }

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use crate::load::{Bodies, Payload, incompressible_bytes, send_request_with_bodies};
 
 pub const ROOMS: usize = 1_000;
-const IN_FLIGHT: usize = 250;
+pub const IN_FLIGHT: usize = 250;
 const CONNECTIONS: usize = 12;
 const OPERATIONS: usize = 6_000;
 const LONE_OPERATIONS: usize = 300;

@@ -21,12 +21,13 @@ pub enum Cost {
     HostAllocations,
     GatewayAllocations,
     GatewayTasks,
+    GatewayFrames,
     Polls,
     SocketCalls,
 }
 
 impl Cost {
-    pub const ALL: [Cost; 9] = [
+    pub const ALL: [Cost; 10] = [
         Cost::Entries,
         Cost::Syncs,
         Cost::StateWrites,
@@ -34,6 +35,7 @@ impl Cost {
         Cost::HostAllocations,
         Cost::GatewayAllocations,
         Cost::GatewayTasks,
+        Cost::GatewayFrames,
         Cost::Polls,
         Cost::SocketCalls,
     ];
@@ -47,6 +49,7 @@ impl Cost {
             Cost::HostAllocations => "allocations on the hosts",
             Cost::GatewayAllocations => "allocations in the gateway",
             Cost::GatewayTasks => "tasks spawned in the gateway",
+            Cost::GatewayFrames => "HTTP/2 frames to and from the gateway",
             Cost::Polls => "task polls",
             Cost::SocketCalls => "socket reads and writes",
         }
@@ -73,6 +76,7 @@ impl Reading {
             (Cost::HostAllocations, of_hosts(Count::Allocations)),
             (Cost::GatewayAllocations, gateway[Count::Allocations as usize]),
             (Cost::GatewayTasks, gateway[Count::Tasks as usize]),
+            (Cost::GatewayFrames, gateway[Count::Frames as usize]),
             (Cost::Polls, of_all(Count::Polls)),
             (Cost::SocketCalls, of_all(Count::SocketCalls)),
         ])))

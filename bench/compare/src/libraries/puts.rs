@@ -1,14 +1,14 @@
 //! Runs the programs that put into many rooms through the Python and TypeScript libraries.
 //!
 //! Each gets the arguments `ADDRESS FORM ROOMS CLIENTS WARM_UP_SECONDS SECONDS`. It prints `latencies_us`, which has the
-//! number of puts for each duration, and `cpu_us_per_put`.
+//! number of puts for each duration, `puts`, which includes those of the warm-up, and `cpu_us_per_put`.
 
 use anyhow::{Context, Result, ensure};
+use conclave_bench::libraries::{install_python, install_typescript, run_program};
 use conclave_bench::load::{Progress, Tally};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use super::{python, run_program, typescript};
 use crate::rooms::{Caller, Load};
 
 /// The command lines of the programs that some load needs.
@@ -23,10 +23,10 @@ impl Programs {
         let folders = [tempfile::tempdir()?, tempfile::tempdir()?];
         let (mut python, mut typescript) = (Vec::new(), Vec::new());
         if loads.iter().any(|load| matches!(load.caller, Caller::Python(_))) {
-            python = python::install(folders[0].path())?("puts.py");
+            python = install_python(folders[0].path())?("puts.py");
         }
         if loads.iter().any(|load| matches!(load.caller, Caller::TypeScript(_))) {
-            typescript = typescript::install(folders[1].path(), "puts.mjs")?;
+            typescript = install_typescript(folders[1].path(), "puts.mjs")?;
         }
         Ok(Programs { python, typescript, _folders: folders })
     }

@@ -21,12 +21,15 @@ pub enum Count {
     Tasks,
     /// A read from a connection that returns data, or a write to it.
     SocketCalls,
+    /// An HTTP/2 frame that is read or written.
+    Frames,
 }
 
 static TOTALS: [AtomicU64; Count::ALL.len()] = [const { AtomicU64::new(0) }; Count::ALL.len()];
 
 impl Count {
-    pub const ALL: [Count; 5] = [Count::Gets, Count::Allocations, Count::Polls, Count::Tasks, Count::SocketCalls];
+    pub const ALL: [Count; 6] =
+        [Count::Gets, Count::Allocations, Count::Polls, Count::Tasks, Count::SocketCalls, Count::Frames];
 
     /// Counts one step, without allocating. Does nothing in the build that ships.
     #[inline]

@@ -18,9 +18,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker, ready};
 
-use conclave_faults::Count;
+use conclave_faults::{Count, is_counting};
 use futures::task::AtomicWaker;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::frame_count::FrameCount;
 
 /// First bytes that the client of an HTTP/2 connection sends.
 const HTTP2_START: &[u8] = b"PRI * HTTP/2.0";
@@ -52,6 +54,8 @@ pub struct Coalescing<T> {
     /// Number of writes that skip the buffer after buffering was useless, that is, after a delayed flush contained only
     /// one write. Roughly doubles each time that happens, and returns to 0 when a flush combines several writes.
     backoff: u32,
+    /// For what is read and what is written, while a benchmark counts.
+    frames: Option<Box<[FrameCount; 2]>>,
 }
 
 /// A waker that marks the delayed flush as due and wakes the connection's task. It fires once the runtime's other ready
@@ -82,7 +86,29 @@ impl<T: AsyncWrite + Unpin> Coalescing<T> {
             due: Arc::default(),
             unbuffered_writes: 0,
             backoff: 0,
+            frames: is_counting().then(Box::default),
         }
+    }
+
+    fn poll_write_or_buffer(&mut self, cx: &mut Context<'_>, slices: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
+        let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
+        // Detect an HTTP/2 client from the first bytes written. Other bytes leave the protocol unknown, because a tonic
+        // server writes its HTTP/2 settings before it reads anything.
+        if self.is_http2.is_none() && slices.first().is_some_and(|first| first.starts_with(HTTP2_START)) {
+            self.is_http2 = Some(true);
+            return Pin::new(&mut self.inner).poll_write_vectored(cx, slices);
+        }
+        let is_buffered = self.is_http2 == Some(true) && bytes < LARGE_WRITE_BYTES && self.unbuffered_writes == 0;
+        if !is_buffered || self.buffer.len() + bytes > MAX_BUFFERED_BYTES {
+            ready!(self.poll_write_buffer(cx))?;
+            self.unbuffered_writes = self.unbuffered_writes.saturating_sub(1);
+            Count::SocketCalls.add();
+            return Pin::new(&mut self.inner).poll_write_vectored(cx, slices);
+        }
+        self.buffer.reserve(bytes);
+        slices.iter().for_each(|slice| self.buffer.extend_from_slice(slice));
+        self.writes += 1;
+        Poll::Ready(Ok(bytes))
     }
 
     fn schedule_write(&mut self, cx: &Context<'_>) {
@@ -135,6 +161,9 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<T> {
         if into.filled().len() > before {
             Count::SocketCalls.add();
             this.is_http2.get_or_insert_with(|| into.filled()[before..].starts_with(HTTP2_START));
+            if let (Some([frames, _]), Some(true)) = (this.frames.as_deref_mut(), this.is_http2) {
+                frames.add(&into.filled()[before..]);
+            }
         }
         // Ignore a write error here, so that the caller still gets the data that the peer has sent. The next flush
         // reports the error.
@@ -157,23 +186,15 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Coalescing<T> {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
-        // Detect an HTTP/2 client from the first bytes written. Other bytes leave the protocol unknown, because a tonic
-        // server writes its HTTP/2 settings before it reads anything.
-        if this.is_http2.is_none() && slices.first().is_some_and(|first| first.starts_with(HTTP2_START)) {
-            this.is_http2 = Some(true);
-            return Pin::new(&mut this.inner).poll_write_vectored(cx, slices);
+        let bytes = ready!(this.poll_write_or_buffer(cx, slices))?;
+        if let (Some([_, frames]), Some(true)) = (this.frames.as_deref_mut(), this.is_http2) {
+            let mut left = bytes;
+            for slice in slices {
+                let written = &slice[..left.min(slice.len())];
+                frames.add(written);
+                left -= written.len();
+            }
         }
-        let is_buffered = this.is_http2 == Some(true) && bytes < LARGE_WRITE_BYTES && this.unbuffered_writes == 0;
-        if !is_buffered || this.buffer.len() + bytes > MAX_BUFFERED_BYTES {
-            ready!(this.poll_write_buffer(cx))?;
-            this.unbuffered_writes = this.unbuffered_writes.saturating_sub(1);
-            Count::SocketCalls.add();
-            return Pin::new(&mut this.inner).poll_write_vectored(cx, slices);
-        }
-        this.buffer.reserve(bytes);
-        slices.iter().for_each(|slice| this.buffer.extend_from_slice(slice));
-        this.writes += 1;
         Poll::Ready(Ok(bytes))
     }
 

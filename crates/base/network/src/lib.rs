@@ -8,6 +8,7 @@ mod accepted;
 mod caller;
 mod coalescing;
 mod dial;
+mod frame_count;
 mod peer;
 mod shared_task;
 mod warning_limit;

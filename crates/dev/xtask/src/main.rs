@@ -263,16 +263,21 @@ fn bench_counts(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
     let mut command = Command::new(artifacts.binary(cargo::BENCHMARKS)?);
     command.args(arguments).env("CONCLAVE_BIN", artifacts.binary("conclave")?);
     command.envs([ONE_WORKER]).current_dir(build.cargo.root());
-    replace_process(command)
+    replace_process(with_libraries(&build.cargo, command)?)
 }
 
 fn bench_wide(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let mut command = Command::new(cargo.root().join("bench/wide/run.sh"));
     command.args(arguments).env("CONCLAVE_BIN", cargo.named_or_shipped_binary()?);
+    replace_process(with_libraries(cargo, command)?)
+}
+
+/// Installs what the Python and TypeScript libraries need, and names it to `command`.
+fn with_libraries(cargo: &Cargo, mut command: Command) -> Result<Command> {
     for pins in [&packages::TYPESCRIPT_LIBRARY, &packages::PYTHON_LIBRARY] {
         command.env(pins.variable, pins.installed(cargo.root(), &cargo.tools())?);
     }
-    replace_process(command)
+    Ok(command)
 }
 
 fn draw_dashboards(build: &QuickBuild) -> Result<ExitCode> {
