@@ -4,6 +4,7 @@
 # Both run in new network, mount and process namespaces, which have no route to the outside and end with the command.
 # The command finds the Docker API at $DOCKER_HOST, its client as $TEST_ENGINE, and the image localhost/busybox:1.
 # A registry on 127.0.0.1:5000 may use plain HTTP. The group 4242 may use Docker. Python finds `engine.py`.
+# Podman is the machine's own, or the one that tests/counterparts/install.sh has put into $CONCLAVE_PODMAN.
 set -euo pipefail
 export PATH="$PATH:/usr/sbin:/sbin" TEST_ENGINE=${TEST_ENGINE:-docker} DOCKER_HOST=unix:///run/engine.sock
 if [ $$ != 1 ]; then
@@ -24,6 +25,12 @@ start_docker() {
 start_podman() {
     export CONTAINERS_CONF=$state/containers.conf CONTAINERS_STORAGE_CONF=$state/storage.conf
     export CONTAINERS_REGISTRIES_CONF=$state/registries.conf
+    local network='network_backend = "cni"' helpers=
+    if [ -n "${CONCLAVE_PODMAN:-}" ]; then
+        PATH=$CONCLAVE_PODMAN/bin:$PATH
+        network=$'network_backend = "netavark"\nfirewall_driver = "iptables"'
+        helpers="helper_binaries_dir = ['$CONCLAVE_PODMAN/lib/podman', '$CONCLAVE_PODMAN/bin', '/usr/libexec/podman']"
+    fi
     # The default runtime, crun, refuses a machine that mixes both versions of cgroups.
     cat >$CONTAINERS_CONF <<END
 [containers]
@@ -33,8 +40,9 @@ log_driver = "k8s-file"
 runtime = "runc"
 cgroup_manager = "cgroupfs"
 events_logger = "file"
+$helpers
 [network]
-network_backend = "cni"
+$network
 network_config_dir = "$state/networks"
 END
     cat >$CONTAINERS_STORAGE_CONF <<END

@@ -14,6 +14,7 @@ mod clients;
 mod commits;
 mod console;
 mod containers;
+mod counterparts;
 mod crash_matrix;
 mod damage;
 mod documents;

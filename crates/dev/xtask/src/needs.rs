@@ -12,7 +12,9 @@ use anyhow::{Context, Result, bail};
 
 use crate::cargo::{self, Cargo};
 use crate::packages::{self, CHART, MESHAGENT, OPENAPI, Pins};
-use crate::programs::{GRPCURL, GRPCURL_VARIABLE, MINIO_VARIABLE, SEAWEEDFS_VARIABLE, minio, seaweedfs};
+use crate::programs::{
+    COUNTERPARTS, GRPCURL, GRPCURL_VARIABLE, MINIO_VARIABLE, SEAWEEDFS_VARIABLE, counterpart, minio, seaweedfs,
+};
 use crate::quick_build::QuickBuild;
 use crate::scale::small_or_full;
 use crate::{checkout, clients, released, setup};
@@ -29,6 +31,10 @@ enum Need<'a> {
     Grpcurl,
     SeaweedFs,
     Minio,
+    Counterpart {
+        program: &'static str,
+        variable: &'static str,
+    },
     ExampleClients,
     Release,
     /// A Debian package that [`setup`] lists.
@@ -67,6 +73,9 @@ impl Need<'_> {
         if let Some(pins) = packages::FOR_TESTS.into_iter().find(|pins| pins.name == name) {
             return Ok(Need::Pinned(pins));
         }
+        if let Some((program, variable)) = COUNTERPARTS.into_iter().find(|(program, _)| *program == name) {
+            return Ok(Need::Counterpart { program, variable });
+        }
         Ok(match name {
             "grpcurl" => Need::Grpcurl,
             "seaweedfs" => Need::SeaweedFs,
@@ -83,7 +92,7 @@ impl Need<'_> {
             Need::Pinned(_) => &["nodejs", "python3-venv"],
             Need::ExampleClients => &["nodejs", "python3-venv", "protobuf-compiler"],
             Need::System(package) => std::slice::from_ref(package),
-            Need::Grpcurl | Need::SeaweedFs | Need::Minio | Need::Release => &[],
+            Need::Grpcurl | Need::SeaweedFs | Need::Minio | Need::Counterpart { .. } | Need::Release => &[],
         }
     }
 
@@ -94,6 +103,7 @@ impl Need<'_> {
             Need::Grpcurl => vec![at(GRPCURL_VARIABLE, GRPCURL.installed(tools)?)],
             Need::SeaweedFs => vec![at(SEAWEEDFS_VARIABLE, seaweedfs(tools)?)],
             Need::Minio => vec![at(MINIO_VARIABLE, minio(tools)?)],
+            Need::Counterpart { program, variable } => vec![at(variable, counterpart(program, root, tools)?)],
             Need::ExampleClients => vec![at(clients::VARIABLE, clients::built(root, tools)?)],
             Need::Release => {
                 let programs = released::quick_programs(&QuickBuild::set_up(Cargo::find()?)?)?;

@@ -5,6 +5,7 @@
 //! crates.
 
 use std::fs;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -65,6 +66,16 @@ const MINIO: Package = Package { name: "minio-server", version: "2025.01.20.14.4
 /// Environment variable that gives tests the path of that server's executable.
 pub const MINIO_VARIABLE: &str = "CONCLAVE_MINIO";
 
+/// The programs of the suite `counterparts`, each with the environment variable that gives tests its folder.
+pub const COUNTERPARTS: [(&str, &str); 4] = [
+    ("keycloak", "CONCLAVE_KEYCLOAK"),
+    ("podman-5", "CONCLAVE_PODMAN"),
+    ("postfix", "CONCLAVE_POSTFIX"),
+    ("traefik", "CONCLAVE_TRAEFIK"),
+];
+/// Script that pins and installs them.
+const COUNTERPARTS_SCRIPT: &str = "tests/counterparts/install.sh";
+
 /// Packages the chart of a release.
 const HELM: Package = Package { name: "kubernetes-helm", version: "4.2.0", build: "*" };
 /// Docker's plugin for `deploy/compose.yaml`.
@@ -83,6 +94,26 @@ pub fn seaweedfs(tools: &Path) -> Result<PathBuf> {
 pub fn minio(tools: &Path) -> Result<PathBuf> {
     let installed = MINIO.installed(tools).map(|folder| folder.join("bin/minio"));
     installed.or_else(|error| setup::find("minio", &[]).ok_or(error)).context("MinIO cannot be installed")
+}
+
+/// Installs one of the [`COUNTERPARTS`] if needed and returns its folder.
+pub fn counterpart(name: &str, root: &Path, tools: &Path) -> Result<PathBuf> {
+    let script = root.join(COUNTERPARTS_SCRIPT);
+    let mut hasher = DefaultHasher::new();
+    fs::read(&script).with_context(|| format!("cannot read {COUNTERPARTS_SCRIPT}"))?.hash(&mut hasher);
+    let folder = tools.join(format!("{name}-{:016x}", hasher.finish()));
+    if folder.join(INSTALLED).is_file() {
+        return Ok(folder);
+    }
+    if folder.exists() {
+        fs::remove_dir_all(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
+    }
+    let mut command = Command::new("bash");
+    command.arg(script).arg(name).arg(&folder);
+    let end = bounded::run(command, INSTALL_LIMIT, |line| eprintln!("{line}"))?;
+    ensure!(end.is_success(), "{name} cannot be installed: {end:?}");
+    mark_installed(&folder)?;
+    Ok(folder)
 }
 
 /// Installs Helm if needed and returns the path of its executable.

@@ -82,6 +82,9 @@ const NEEDS: &[Need] = &[
     wanted(Purpose::Faults, "ShellCheck", "shellcheck", || is_program_installed("shellcheck")),
     wanted(Purpose::FullForm, "protoc with its protos", "protobuf-compiler libprotobuf-dev", has_protoc),
     wanted(Purpose::FullForm, "Firefox", "firefox-esr", || is_program_installed("firefox-esr")),
+    wanted(Purpose::FullForm, "WebKit's driver", "webkit2gtk-driver", || is_program_installed("WebKitWebDriver")),
+    wanted(Purpose::FullForm, "a virtual screen", "xvfb", || is_program_installed("Xvfb")),
+    wanted(Purpose::FullForm, "passwords for Postfix", SASL, || is_program_installed("saslpasswd2")),
     wanted(Purpose::FullForm, "a keychain", "gnome-keyring dbus-daemon dbus-bin", has_keychain),
     wanted(Purpose::FullForm, "Docker", DOCKER, || ["dockerd", "docker"].into_iter().all(is_program_installed)),
     wanted(Purpose::FullForm, "Podman", PODMAN, has_podman),
@@ -99,12 +102,15 @@ const NEEDS: &[Need] = &[
 const DOCKER: &str = "docker.io '?exact-name(docker-cli)'";
 const PODMAN: &str = "podman runc busybox-static catatonit containernetworking-plugins dnsmasq-base \
     golang-github-containernetworking-plugin-dnsname";
+/// The packages with which Postfix checks a password.
+const SASL: &str = "sasl2-bin libsasl2-modules";
 
 /// Debian packages that would start background services on installation, with the names of those services.
-const SERVICES: [(&str, &str); 8] = [
+const SERVICES: [(&str, &str); 9] = [
     ("nginx", "nginx"),
     (DOCKER, "docker.service docker.socket containerd.service"),
     (PODMAN, "podman.service podman.socket podman-auto-update.timer"),
+    (SASL, "saslauthd"),
     ("docker-registry", "docker-registry"),
     ("rabbitmq-server", "rabbitmq-server epmd.service epmd.socket"),
     ("prometheus", "prometheus"),
