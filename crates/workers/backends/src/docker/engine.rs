@@ -105,8 +105,26 @@ pub fn failure(error: Error) -> BackendError {
 pub fn verbatim(error: Error) -> BackendError {
     match error {
         Error::DockerResponseServerError { message, .. } | Error::DockerStreamError { error: message } => {
-            BackendError::Failed(message.trim().to_owned())
+            BackendError::Failed(reason_in(&message))
         }
         error => BackendError::unavailable(&error),
+    }
+}
+
+/// Podman 5 answers a failed push with a line of the progress stream, which is JSON, as the whole body.
+fn reason_in(message: &str) -> String {
+    let line: Value = serde_json::from_str(message).unwrap_or_default();
+    line["errorDetail"]["message"].as_str().unwrap_or(message).trim().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reason_is_taken_from_a_progress_line_and_other_text_stays() {
+        assert_eq!(reason_in("{\"errorDetail\":{\"message\":\"denied\"},\"error\":\"denied\"}\n"), "denied");
+        assert_eq!(reason_in("no such image\n"), "no such image");
+        assert_eq!(reason_in("404"), "404");
     }
 }
