@@ -23,13 +23,13 @@ async def test_concurrent_updates_all_count(room):
 
 
 async def test_list_and_deletion_pass_the_size_of_a_page(room):
-    for start in range(0, 1100, 100):
+    for start in range(0, 1300, 100):
         async with room.transaction() as tx:
             for number in range(start, start + 100):
                 tx.state.put(f"n/{number:04}", number)
-    assert [entry.value async for entry in room.state.list("n/")] == list(range(1100))
+    assert [entry.value async for entry in room.state.list("n/")] == list(range(1300))
     assert [entry.value async for entry in room.state.list("n/", reverse=True, start="n/0005", limit=2)] == [5, 4]
-    assert await room.state.delete_prefix("n/") == 1100
+    assert await room.state.delete_prefix("n/") == 1300
 
 
 async def test_failed_transaction_writes_nothing(room):

@@ -22,6 +22,9 @@ import { type Fenced, Transaction, type Write } from "./transaction.js";
 import { requireInteger } from "./values.js";
 import { type Abortable, Condition, backoffMs, sleep } from "./waiting.js";
 
+/** Steps of a long deletion that are sent together, so that they share a log entry. Each takes the next entries. */
+const DELETIONS_AT_ONCE = 8;
+
 type UpdateOptions = Omit<PutOptions, keyof WriteOptions> & Fenced & Abortable;
 
 export interface ListOptions extends Abortable {
@@ -79,11 +82,13 @@ export class State {
 
     /** Deletes the entries under a prefix in steps, and returns their number. An empty prefix needs `all`. */
     async deletePrefix(prefix: string, { all = false } = {}): Promise<number> {
-        for (let count = 0, afterKey = ""; ;) {
-            const step = await this.#ctx.raw.deleteEntries({ parent: this.#ctx.parent, prefix, all, afterKey });
-            count += Number(step.deletedCount);
-            if (!step.more) return count;
-            afterKey = step.lastKey || afterKey;
+        for (let count = 0, afterKey = "", length = 1; ; length = DELETIONS_AT_ONCE) {
+            const step = () => this.#ctx.raw.deleteEntries({ parent: this.#ctx.parent, prefix, all, afterKey });
+            const steps = await Promise.all(Array.from({ length }, step));
+            for (const { deletedCount } of steps) count += Number(deletedCount);
+            if (!steps.every(({ more }) => more)) return count;
+            afterKey =
+                steps.reduce((last, other) => (other.revision > last.revision ? other : last)).lastKey || afterKey;
         }
     }
 

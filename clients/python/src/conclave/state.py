@@ -23,6 +23,8 @@ from conclave.transaction import Fence, Transaction
 lazy from conclave.room import Room
 
 MAX_CONFLICT_PAUSE_SECONDS = 0.02
+#: Steps of a long deletion that are sent together, so that they share a log entry. Each takes the next entries.
+DELETIONS_AT_ONCE = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,14 +85,15 @@ class State:
 
     async def delete_prefix(self, prefix: str) -> int:
         """Deletes the entries under a prefix, in several steps if they are many. Returns their number."""
-        count = 0
+        count, at_once = 0, 1
         request = v1.DeleteEntriesRequest(parent=self._room.path, prefix=prefix)
         while True:
-            step = await self._room.raw.delete_entries(request)
-            request.after_key = step.last_key or request.after_key
-            count += step.deleted_count
-            if not step.more:
+            steps = await asyncio.gather(*(self._room.raw.delete_entries(request) for _ in range(at_once)))
+            count += sum(step.deleted_count for step in steps)
+            if not all(step.more for step in steps):
                 return count
+            request.after_key = max(step.last_key for step in steps) or request.after_key
+            at_once = DELETIONS_AT_ONCE
 
     async def update(
         self,

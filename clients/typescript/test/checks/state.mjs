@@ -78,7 +78,8 @@ export default {
         await Promise.all([room.state.put("z", 0), ...range(300).map((n) => room.state.put(`k/${100 + n}`, n))]);
         equal(await all(room.state.list("k/", { reverse: true, startKey: "k/200", limit: 2 }), "value"), [100, 99]);
         await fails(room.state.deletePrefix(""), FieldInvalid, /all/);
-        equal(await room.state.deletePrefix("k/"), 300);
+        await Promise.all(range(1000).map((n) => room.state.put(`k/more/${n}`, n)));
+        equal(await room.state.deletePrefix("k/"), 1300);
         equal(await all(room.state.list(), "key"), ["z"]);
     },
 
