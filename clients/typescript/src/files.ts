@@ -11,12 +11,12 @@ import {
     fileFields,
     stage,
 } from "./files/upload.js";
-import { FileChange_Kind as Change, type File } from "./generated/api.js";
+import { FileChange_Kind as Change, type File, type ReadFileResponse } from "./generated/api.js";
 import { FieldInvalid, FileNotFound } from "./generated/errors.js";
 import { MAX_PAGE_SIZE, pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
 import { type DeleteOptions, type Deletion, deletionOf } from "./trash.js";
-import { concat, duration, requireInteger, utf8 } from "./values.js";
+import { duration, requireInteger, utf8 } from "./values.js";
 import type { Abortable } from "./waiting.js";
 
 const MAX_PUT_BYTES = 256 << 10;
@@ -72,9 +72,13 @@ export class Files {
     }
 
     async read(path: string, options: ReadOptions = {}): Promise<Uint8Array<ArrayBuffer>> {
-        const pieces = [];
-        for await (const piece of this.stream(path, options)) pieces.push(piece);
-        return concat(pieces);
+        let content: Uint8Array<ArrayBuffer> | undefined;
+        let filled = 0;
+        for await (const { piece, bytesLeft } of this.#pieces(path, options)) {
+            (content ??= new Uint8Array(piece.length + bytesLeft)).set(piece, filled);
+            filled += piece.length;
+        }
+        return content ?? new Uint8Array();
     }
 
     async text(path: string, options: Abortable = {}): Promise<string> {
@@ -83,17 +87,24 @@ export class Files {
 
     /** Yields one version of a file in pieces. A whole file is checked against its checksum at the end. */
     async *stream(path: string, options: ReadOptions = {}): AsyncGenerator<Uint8Array, void> {
+        for await (const { piece } of this.#pieces(path, options)) yield piece;
+    }
+
+    async *#pieces(path: string, options: ReadOptions): AsyncGenerator<{ piece: Uint8Array; bytesLeft: number }, void> {
         const start = requireInteger("offset", options.offset ?? 0, 0);
         const end = options.length === undefined ? Infinity : start + requireInteger("length", options.length, 0);
-        for (let offset = start, etag = "", checksum = 0; offset < end;) {
+        const request = (offset: number, etag: string) => {
             const length = Math.min(end - offset, MAX_READ_BYTES);
-            const read = await this.#ctx.raw.readFile(
-                { name: this.#name(path), offset: BigInt(offset), length, etag },
-                options,
-            );
+            return this.#ctx.raw.readFile({ name: this.#name(path), offset: BigInt(offset), length, etag }, options);
+        };
+        for (let offset = start, checksum = 0, next = start < end ? request(start, "") : undefined; next;) {
+            const read: ReadFileResponse = await next;
             const file = present(read.file);
-            etag = file.etag;
             offset += read.data.length;
+            const bytesLeft = Math.max(0, Math.min(end, Number(file.sizeBytes)) - offset);
+            // The cluster reads the next piece while this one is checked and used. The caller may never ask for it.
+            next = bytesLeft > 0 ? request(offset, file.etag) : undefined;
+            next?.catch(() => {});
             if (start === 0) checksum = crc32c(read.data, checksum);
             const isLast = offset >= file.sizeBytes;
             if (isLast ? start === 0 && checksum !== file.crc32c : read.data.length === 0) {
@@ -101,8 +112,7 @@ export class Files {
                     code: "DATA_LOSS",
                 });
             }
-            yield read.data;
-            if (isLast) return;
+            yield { piece: read.data, bytesLeft };
         }
     }
 

@@ -4,11 +4,14 @@ import { all, equal, fails, next, range } from "./support.mjs";
 
 export default {
     async "a large file survives a lost connection, and a reader keeps its version"({ room, line }) {
-        const text = range(400_000).join();
+        const text = range(700_000).join();
         const onProgress = (bytes) => bytes === 256 << 10 && line("up");
         const file = await room.files.write("a/big.csv", new Blob([text], { type: "text/csv" }), { onProgress });
         equal([file.sizeBytes, file.contentType], [BigInt(text.length), "text/csv"]);
         equal(new TextDecoder().decode(await room.files.read("a/big.csv", { offset: 2, length: 3 })), "1,2");
+        const across = await room.files.read("a/big.csv", { offset: 7, length: 3 << 20 });
+        equal(new TextDecoder().decode(across) === text.slice(7, 7 + (3 << 20)), true);
+        equal((await room.files.read("a/big.csv", { offset: text.length - 2, length: 9 })).length, 2);
         const stream = room.files.stream("a/big.csv");
         const first = await next(stream);
         await room.files.write("a/big.csv", "");
