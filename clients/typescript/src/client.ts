@@ -85,8 +85,11 @@ export class Client {
         const session = await openSession(connection, name, signal).catch(async (error: unknown) => {
             if (!(create && error instanceof RoomNotFound)) throw error;
             if (![name, `rooms/${name}`].includes(String(id))) annotations = { ...annotations, id };
-            await raw.createRoom({ name: `rooms/${name}`, annotations }, { signal }).catch(ignoring(RoomExists));
-            return openSession(connection, name, signal);
+            const request = { name: `rooms/${name}`, annotations };
+            const uid = (await raw.createRoom(request, { signal }).catch(ignoring(RoomExists)))?.room?.uid;
+            // Of many rooms, only the used ones need a stream. The first keeps the process alive.
+            const mayRest = uid && this.#openedCount >= AWAKE_ROOMS && this.#rooms.size > 0;
+            return mayRest ? new Session(connection, request.name, uid) : openSession(connection, name, signal);
         });
         const room = new Room(id, session, raw, this.#onShutdown);
         this.#connection.hasAnswered = true;
@@ -97,7 +100,7 @@ export class Client {
             if (this.#connection.closing.aborted) connection.close();
         };
         session.observers.add({ ended: forget, rested: forget, woken: track });
-        track();
+        if (!session.isResting) track();
         if (++this.#openedCount % AWAKE_ROOMS === 0)
             for (const older of [...this.#rooms.keys()].slice(0, -AWAKE_ROOMS)) older.rest();
         return room;

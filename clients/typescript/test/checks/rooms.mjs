@@ -1,6 +1,6 @@
-import { FieldInvalid, ScopeMissing, connect, roomName, signToken } from "conclave-client";
+import { FieldInvalid, RoomNotFound, ScopeMissing, connect, roomName, signToken } from "conclave-client";
 
-import { all, equal, fails, newName, next } from "./support.mjs";
+import { all, equal, fails, newName, next, range } from "./support.mjs";
 
 /** Runs `check` with a client whose token covers one new group, through the check's relay. */
 function asUser(check) {
@@ -16,6 +16,17 @@ function asUser(check) {
 }
 
 export default {
+    async "a room that is created after many others connects at its first use, and only to itself"({ client, raw }) {
+        const create = () => client.room(newName(), { create: true });
+        await Promise.all(range(32).map(create));
+        const [used, replaced] = [await create(), await create()];
+        equal([used.status, await next(used.watchStatus())], ["connected", "connecting"]);
+        equal(await used.state.add("n"), 1n);
+        await client.deleteRoom(replaced.name);
+        await raw.createRoom({ name: `rooms/${replaced.name}` });
+        await fails(replaced.state.add("n"), RoomNotFound);
+    },
+
     "a user lists their rooms by id or activity, and by annotation": asUser(async (context) => {
         const { user, client, group, create, chats } = context;
         const [b] = [await create("B", { topic: "tea" }), await create("C", { topic: "cake" }), await create("A")];
