@@ -391,12 +391,12 @@ ingress:
   paths: [/]
   # Name of the Secret that holds the TLS certificate.
   tlsSecret: ""
-  # Annotations for your ingress controller. Without the following, ingress-nginx closes streams after 1 MiB or 60 idle
-  # seconds:
-  #   nginx.ingress.kubernetes.io/backend-protocol: GRPC      # only with `port: grpc`
-  #   nginx.ingress.kubernetes.io/proxy-body-size: "0"
-  #   nginx.ingress.kubernetes.io/proxy-read-timeout: "3600"
-  #   nginx.ingress.kubernetes.io/proxy-send-timeout: "3600"
+  # Annotations for your ingress controller. Streams last for hours, so turn off its limits on the time and the size of
+  # a request; docs/kubernetes.md shows that for Traefik. Traefik reads these from gateways.service.annotations:
+  #   traefik.ingress.kubernetes.io/service.serversscheme: h2c      # only with `port: grpc`; WebSockets then fail
+  #   traefik.ingress.kubernetes.io/service.serversscheme: https    # with tls.clients, for all kinds of clients
+  #   traefik.ingress.kubernetes.io/service.serverstransport: NAMESPACE-NAME@kubernetescrd
+  # The last names your ServersTransport, with the CA of the gateways' certificate and its name as serverName.
   annotations: {}
 
 # Route for the Gateway API: sends gRPC requests to the gRPC port and all other requests to the HTTP port.

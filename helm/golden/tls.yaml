@@ -118,6 +118,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
+  annotations:
+    traefik.ingress.kubernetes.io/service.serversscheme: h2c
 spec:
   type: ClusterIP
   selector:
@@ -664,12 +666,8 @@ metadata:
     app.kubernetes.io/component: gateway
   annotations:
     cert-manager.io/cluster-issuer: letsencrypt
-    nginx.ingress.kubernetes.io/backend-protocol: GRPC
-    nginx.ingress.kubernetes.io/proxy-body-size: "0"
-    nginx.ingress.kubernetes.io/proxy-read-timeout: "3600"
-    nginx.ingress.kubernetes.io/proxy-send-timeout: "3600"
 spec:
-  ingressClassName: nginx
+  ingressClassName: traefik
   tls:
     - secretName: rooms-certificate
       hosts: ["rooms.example.org"]

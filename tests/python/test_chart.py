@@ -199,3 +199,26 @@ def test_own_name_of_the_gateways_is_refused_as_a_route(render, capfd):
     with pytest.raises(subprocess.CalledProcessError):
         render(routes={"domains": ["a.example.org=shop"], "loginUrl": "https://a.example.org"})
     assert "routes.domains has a.example.org" in capfd.readouterr().err
+
+
+def test_plain_scheme_of_traefik_is_refused_if_the_gateways_serve_only_tls(render, capfd):
+    def with_scheme(scheme, **clients):
+        render(
+            ingress={"enabled": True, "host": "rooms.example.org"},
+            gateways={"service": {"annotations": {"traefik.ingress.kubernetes.io/service.serversscheme": scheme}}},
+            tls={"clients": {"source": "generated", **clients}},
+        )
+
+    with_scheme("https")
+    with_scheme("h2c", acceptPlain=True)
+    with pytest.raises(subprocess.CalledProcessError):
+        with_scheme("h2c")
+    assert "serversscheme is h2c, but the gateways refuse plain text" in capfd.readouterr().err
+
+
+def test_plain_protocol_of_nginx_is_refused_if_the_gateways_serve_only_tls(render, capfd):
+    annotations = {"nginx.ingress.kubernetes.io/backend-protocol": "GRPC"}
+    ingress = {"enabled": True, "host": "rooms.example.org", "annotations": annotations}
+    with pytest.raises(subprocess.CalledProcessError):
+        render(ingress=ingress, tls={"clients": {"source": "generated"}})
+    assert "set it to GRPCS" in capfd.readouterr().err

@@ -5,13 +5,13 @@ tls:
   nodes: {source: none}
 ingress:
   enabled: true
-  className: nginx
+  className: traefik
   port: grpc
   host: rooms.example.org
   tlsSecret: rooms-certificate
   annotations:
     cert-manager.io/cluster-issuer: letsencrypt
-    nginx.ingress.kubernetes.io/backend-protocol: GRPC
-    nginx.ingress.kubernetes.io/proxy-body-size: "0"
-    nginx.ingress.kubernetes.io/proxy-read-timeout: "3600"
-    nginx.ingress.kubernetes.io/proxy-send-timeout: "3600"
+gateways:
+  service:
+    annotations:
+      traefik.ingress.kubernetes.io/service.serversscheme: h2c

@@ -54,6 +54,11 @@
 {{- if and $clients.only .Values.ingress.enabled (has $protocol (list "GRPC" "HTTP")) -}}
 {{- fail (printf "ingress.annotations: %s is %s, but the gateways refuse plain text: set it to %sS, or set tls.clients.acceptPlain" $annotation $protocol $protocol) -}}
 {{- end -}}
+{{- $annotation = "traefik.ingress.kubernetes.io/service.serversscheme" -}}
+{{- $scheme := get (.Values.gateways.service.annotations | default dict) $annotation -}}
+{{- if and $clients.only .Values.ingress.enabled (has $scheme (list "h2c" "http")) -}}
+{{- fail (printf "gateways.service.annotations: %s is %s, but the gateways refuse plain text: set it to https, or set tls.clients.acceptPlain" $annotation $scheme) -}}
+{{- end -}}
 {{- end -}}
 
 {{/*

@@ -90,7 +90,7 @@ fn contradictory_tls_values_are_refused_with_the_value_and_a_remedy() -> Result<
         ("defaults", "tls.clients.source=secrets", "tls.clients.secret is empty: set it"),
         ("defaults", "tls.nodes.gatewaySecret=a", "tls.nodes.gatewaySecret has no effect"),
         ("defaults", "tls.clients.clientCaSecret=a", "tls.clients.clientCaSecret has no effect"),
-        ("tls", "tls.clients.source=secrets,tls.clients.secret=a", "set it to GRPCS"),
+        ("tls", "tls.clients.source=secrets,tls.clients.secret=a", "set it to https"),
         ("tls-secrets", "hosts.count=5", "tls.nodes.hostSecrets names 3 Secrets, but hosts.count is 5"),
         ("tls-secrets", "tls.nodes.gatewaySecret=first-host", "give the gateways a certificate of their own"),
         ("tls-secrets", "tls.clients.testSecret=", "tls.clients.testSecret: set both or neither"),
