@@ -24,7 +24,6 @@ start_docker() {
 
 start_podman() {
     export CONTAINERS_CONF=$state/containers.conf CONTAINERS_STORAGE_CONF=$state/storage.conf
-    export CONTAINERS_REGISTRIES_CONF=$state/registries.conf
     local network='network_backend = "cni"' helpers=
     if [ -n "${CONCLAVE_PODMAN:-}" ]; then
         PATH=$CONCLAVE_PODMAN/bin:$PATH
@@ -32,9 +31,10 @@ start_podman() {
         helpers="helper_binaries_dir = ['$CONCLAVE_PODMAN/lib/podman', '$CONCLAVE_PODMAN/bin', '/usr/libexec/podman']"
     fi
     # The default runtime, crun, refuses a machine that mixes both versions of cgroups.
+    # By default, Podman 5 raises the limits of a build, which fails where root lacks CAP_SYS_RESOURCE.
     cat >$CONTAINERS_CONF <<END
 [containers]
-default_ulimits = []
+default_ulimits = ["nofile=$(ulimit -Hn):$(ulimit -Hn)", "nproc=4096:4096"]
 log_driver = "k8s-file"
 [engine]
 runtime = "runc"
@@ -51,11 +51,13 @@ driver = "overlay"
 graphroot = "$state/storage"
 runroot = "/run/storage"
 END
-    cat >$CONTAINERS_REGISTRIES_CONF <<END
+    cat >$state/registries.conf <<END
 [[registry]]
 location = "127.0.0.1:5000"
 insecure = true
 END
+    # Podman 5.8 pushes with this file, whatever CONTAINERS_REGISTRIES_CONF names.
+    mount --bind $state/registries.conf /etc/containers/registries.conf
     env --chdir=$state podman system service --time 0 $DOCKER_HOST >$state/log 2>&1 &
 }
 
