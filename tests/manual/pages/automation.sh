@@ -47,6 +47,7 @@ page_mail() {
     example 1
     example 2
     prints '"from":"ada@example.org"' 'ada@example.org +250'
+    left_out 3 'tests/counterparts/postfix.mjs runs it'
 }
 
 page_mcp() {
