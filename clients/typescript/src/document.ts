@@ -38,6 +38,7 @@ export class SharedDocument {
     readonly ended: Promise<unknown>;
     #path: string;
     #session: Session;
+    #unsubscribe: () => void;
     #changed = new Condition();
     #isEnded = false;
     #unsaved: Uint8Array[] = [];
@@ -68,17 +69,7 @@ export class SharedDocument {
         this.awareness = new Awareness(doc);
         this.#path = path;
         this.#session = new Session(ctx.session.connection, ctx.parent);
-        this.#session.subscribe({
-            request: (afterRevision) => ({
-                resource: this.#name,
-                afterRevision,
-                stateVector: Y.encodeStateVector(doc),
-                create: this.#serverVector ? false : create,
-            }),
-            events: (events) => events.forEach((event) => this.#apply(event)),
-            live: (stateVector) => this.#live(stateVector),
-            ended: (error) => this.#end(error),
-        });
+        this.#unsubscribe = this.#subscribe(create);
         this.#hasOfflineEdits = doc.store.clients.size > 0;
         doc.on("update", this.#edited);
         this.awareness.on("update", this.#awarenessChanged);
@@ -127,6 +118,20 @@ export class SharedDocument {
         return `${this.#session.room}/documents/${this.#path}`;
     }
 
+    #subscribe(create?: boolean): () => void {
+        return this.#session.subscribe({
+            request: (afterRevision) => ({
+                resource: this.#name,
+                afterRevision,
+                stateVector: Y.encodeStateVector(this.doc),
+                create: this.#serverVector ? false : create,
+            }),
+            events: (events) => events.forEach((event) => this.#apply(event)),
+            live: (stateVector) => this.#live(stateVector),
+            ended: (error) => this.#end(error),
+        });
+    }
+
     #apply({ kind }: Event): void {
         if (this.#isEnded) return;
         if (kind.case === "documentUpdate") {
@@ -158,31 +163,48 @@ export class SharedDocument {
         this.#changed.notify();
     };
 
-    /** Keeps one push in flight. An update may be pushed twice, because Yjs ignores what it has. */
+    /**
+     * Keeps one push in flight. The server ignores an update that it has, but refuses one of which it has only a part.
+     * A push whose outcome is unknown is therefore repeated as it was, without the edits that came since.
+     */
     async #pushEdits(): Promise<never> {
-        const push = (name: string, update: Uint8Array) =>
-            this.#session.request("pushUpdate", { name, update, create: false });
+        let batch: Uint8Array[] | undefined;
         for (;;) {
             await this.#changed.until(() => !this.#isEnded && this.#unsaved.length > 0);
             const name = this.#name;
             let bytes = 0;
             const fits = (update: Uint8Array, index: number) =>
                 (bytes += update.length) <= MAX_MERGED_BYTES || index === 0;
-            const batch = this.#unsaved.slice(0, MAX_MERGED_UPDATES).filter(fits);
+            batch ??= this.#unsaved.slice(0, MAX_MERGED_UPDATES).filter(fits);
             try {
-                const { revision } = await push(name, Y.mergeUpdates(batch)).catch((error) => {
+                await this.#push(Y.mergeUpdates(batch), batch.length).catch(async (error) => {
                     if (!(error instanceof NeedSync)) throw error;
-                    return push(name, Y.encodeStateAsUpdate(this.doc, this.#serverVector));
+                    await this.#refreshServerVector();
+                    await this.#push(Y.encodeStateAsUpdate(this.doc, this.#serverVector), this.#unsaved.length);
                 });
-                this.#savedRevision = revision;
-                this.#savedCount += this.#unsaved.splice(0, batch.length).length;
-                this.#changed.notify();
+                batch = undefined;
             } catch (error) {
                 if (!isTransient(error) && !(error instanceof DocumentNotFound)) throw error;
                 // The subscription reports whether a missing document was renamed or deleted.
                 if (name === this.#name) await sleep(RETRY_PAUSE_MS);
             }
         }
+    }
+
+    /** Pushes an update that contains the first `count` unsaved edits. */
+    async #push(update: Uint8Array, count: number): Promise<void> {
+        const { revision } = await this.#session.request("pushUpdate", { name: this.#name, update, create: false });
+        this.#savedRevision = revision;
+        this.#savedCount += this.#unsaved.splice(0, count).length;
+        this.#changed.notify();
+    }
+
+    /** Subscribes again, because each push since the latest `Live` has made its state vector stale. */
+    async #refreshServerVector(): Promise<void> {
+        const stale = this.#serverVector;
+        this.#unsubscribe();
+        this.#unsubscribe = this.#subscribe();
+        await this.#changed.until(() => this.#serverVector !== stale);
     }
 
     #applyAwareness({ source, payload }: DocumentAwareness): void {

@@ -63,6 +63,33 @@ export default {
         equal(await all(room.documents()), []);
     },
 
+    async "a document saves the edits that follow a push with an unknown outcome"({ open, other, line }) {
+        const room = await open({ retryForMs: 0 });
+        const mine = await room.document("notes");
+        const text = mine.doc.getText();
+        // The session sends this edit before it notices the outage, and sends it again afterwards.
+        await line("down");
+        text.insert(0, "a");
+        await fails(room.state.put("probe", 1), Error);
+        // Together, these exceed the limit of one push.
+        for (const _ of range(7)) text.insert(1, "b".repeat(500_000));
+        await line("up");
+        await mine.saved();
+        equal((await other.document("notes")).doc.getText().length, 3_500_001);
+    },
+
+    async "a document pushes what the server lacks, also after earlier pushes"({ room, other }) {
+        const mine = await room.document("notes");
+        const text = mine.doc.getText();
+        text.insert(0, "a");
+        await mine.saved();
+        // With this origin, the edit seems to come from the server, and leaves a gap there.
+        mine.doc.transact(() => text.insert(1, "b"), mine);
+        text.insert(2, "c");
+        await mine.saved();
+        equal((await other.document("notes")).doc.getText().toString(), "abc");
+    },
+
     async "tools take large values, report errors, and run once across a lost connection"({ room, other, line }) {
         let runs = 0;
         const offer = await room.tools.offer("kit", {
