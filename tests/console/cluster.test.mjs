@@ -283,8 +283,12 @@ test("a host's row and panel name the state of its disk", async () => {
     await host.kill();
     host.command.push("--disk-reserve-mib=100000000");
     host.start();
+    await page.setViewportSize({ width: 1280, height: 800 });
     await go(page, url("hosts"));
     await see(rowOf(host.address), "Full");
+    await look(page, "cluster-disks");
+    const phone = await open(`${url("hosts")}#token=${cluster.operatorKey}`, { phone: true });
+    await see(rowOf(host.address, phone), "Disk full");
     await rowOf(host.address).getByRole("cell").first().click();
     await see(page, /It is full \(\d+ MiB free/);
     await look(page, "cluster-disk");

@@ -83,17 +83,22 @@ const DISK_WORDS: [RegExp, string][] = [
     [/./, "Tight"],
 ];
 
+function diskTrouble({ disk, diskProblem, refusedProjects }: ClusterHost): string | undefined {
+    if (disk && disk.freeBytes < disk.reserveBytes) return "Full";
+    const word = DISK_WORDS.find(([pattern]) => pattern.test(diskProblem))?.[1];
+    return word ?? (refusedProjects.length > 0 ? "Filling" : undefined);
+}
+
 const DISK: Column<ClusterHost> = {
     title: "Disk",
     width: 100,
     wideOnly: true,
-    cell({ disk, diskProblem, refusedProjects }) {
+    cell(host) {
+        const { disk, diskProblem } = host;
         if (!disk?.totalBytes) return <span className="muted">unknown</span>;
         const used = 1 - Number(disk.freeBytes) / Number(disk.totalBytes);
-        const isFull = disk.freeBytes < disk.reserveBytes;
-        const word = DISK_WORDS.find(([pattern]) => pattern.test(diskProblem))?.[1];
-        const trouble = isFull ? "Full" : (word ?? (refusedProjects.length > 0 ? "Filling" : undefined));
-        const tone = isFull || word === "Hangs" ? "bad" : trouble || used > 0.9 ? "warn" : "neutral";
+        const trouble = diskTrouble(host);
+        const tone = trouble === "Full" || trouble === "Hangs" ? "bad" : trouble || used > 0.9 ? "warn" : "neutral";
         return (
             <span className="inline" title={diskProblem && `The disk ${diskProblem}.`}>
                 <Meter label="Disk" value={used} tone={tone} width={48} />
@@ -116,6 +121,16 @@ function useColumns(
         className: "muted",
         wideOnly: true,
     };
+    // A phone has no column for the disk.
+    const state = (host: ClusterHost) => {
+        const trouble = isPhone && diskTrouble(host);
+        return (
+            <span>
+                <StateBadge host={host} />
+                {trouble && <div className="small toned tone-warn">Disk {trouble.toLowerCase()}</div>}
+            </span>
+        );
+    };
     return [
         {
             title: "Host",
@@ -123,7 +138,7 @@ function useColumns(
             cell: (host) => <b title={host.address}>{host.displayName}</b>,
         },
         ...(hosts.some(({ zone }) => zone) ? [zone] : []),
-        { title: "State", width: 90, cell: (host) => <StateBadge host={host} /> },
+        { title: "State", width: 90, cell: state },
         ...middle,
         {
             title: "Safe to stop?",

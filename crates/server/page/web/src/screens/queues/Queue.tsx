@@ -39,7 +39,9 @@ export default function Queue({ queue: name }: { queue: string }) {
                     <>
                         <PageActions>
                             <Segmented label="Show" options={PARTS} value={part} onChange={setPart} />
-                            <Segmented label="Period" options={PERIODS} value={period.id} onChange={setPeriod} />
+                            {part !== "pool" && (
+                                <Segmented label="Period" options={PERIODS} value={period.id} onChange={setPeriod} />
+                            )}
                             <QueueActions queue={queue} />
                         </PageActions>
                         {at !== undefined && (

@@ -35,7 +35,9 @@ const NAME: Column<TrashEntry> = {
     cell: (entry) => <Named icon={KINDS.get(entry.kind)?.icon ?? Trash2} name={nameOf(entry)} />,
 };
 const KIND: Column<TrashEntry> = { title: "Kind", width: 72, cell: ({ kind }) => KINDS.get(kind)?.label };
-const ROOM: Column<TrashEntry> = { title: "Room", wideOnly: true, cell: ({ room, path }) => path && shortName(room) };
+const ROOM: Column<TrashEntry> = { title: "Room", cell: ({ room, path }) => path && shortName(room) };
+/** A phone has space for one of the two. Only the room tells equal paths apart, and the icon shows the kind. */
+const KIND_AND_ROOM = [{ ...KIND, wideOnly: true }, ROOM];
 const DETAILS: Column<TrashEntry>[] = [
     { title: "Deleted by", wideOnly: true, cell: ({ deleter }) => deleter },
     { title: "Size", width: 76, align: "right", wideOnly: true, cell: ({ sizeBytes }) => formatBytes(sizeBytes) },
@@ -109,7 +111,7 @@ export function Entries({ room, notice, actions }: { room?: string; notice?: Rea
                     read={read}
                     rows={read.rows}
                     keyOf={keyOf}
-                    columns={[NAME, KIND, ...(room ? [] : [ROOM]), ...(open ? [] : DETAILS), DELETED]}
+                    columns={[NAME, ...(room ? [KIND] : KIND_AND_ROOM), ...(open ? [] : DETAILS), DELETED]}
                     selected={key}
                     onOpen={(entry) => setKey(keyOf(entry))}
                     checked={checked}
