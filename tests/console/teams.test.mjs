@@ -220,7 +220,9 @@ test("an administrator joins a team; nodes keep their places, and above 30 agent
     await crowd.removeAgent("agent-2");
     await add(13, 31);
     await see(group("Graph"), "agent-31");
-    assert.deepEqual(await group("agent-7").boundingBox(), place);
+    const { x, y } = await group("agent-7").boundingBox();
+    // The page's new scroll bar takes a few pixels in Firefox. The next cell is 150 pixels away.
+    assert.ok(y === place.y && Math.abs(x - place.x) < 10, `it moved from ${place.x}, ${place.y} to ${x}, ${y}`);
     await look(page, "team-30");
     await page.mouse.move(0, 0);
     const last = 201;

@@ -15,7 +15,7 @@ const PHONE = { width: 390, height: 844 };
 /** Browsers also report refused and broken calls, which tests cause on purpose. */
 const BROKEN_CALL = /^(Failed to load resource|WebSocket|Firefox can’t establish a connection|The connection to ws)/;
 /** Firefox asks for an icon for a page that names none, such as that of a signed link, and reports the refusal. */
-const REFUSED_ICON = /^Content-Security-Policy: .*\(img-src\) at http:\/\/[^/]+\/favicon\.ico /;
+const REFUSED_ICON = /blocked the loading of a resource \(img-src\) at http:\/\/[^/]+\/favicon\.ico /;
 export const IS_FIREFOX = process.argv.includes("--firefox");
 export const PICTURES = process.env.CONSOLE_PICTURES;
 
