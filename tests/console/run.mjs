@@ -11,8 +11,6 @@ import { cleanups, tests } from "./rig/support.mjs";
 const TEST_MS = 900_000;
 const ONLY = new RegExp(process.env.CONSOLE_ONLY ?? "");
 const all = readdirSync(new URL(".", import.meta.url)).flatMap((file) => /(.*)\.test\.mjs$/.exec(file)?.[1] ?? []);
-// This long test opens no page, so the run in Chromium suffices.
-if (process.argv.includes("--firefox")) all.splice(all.indexOf("pools"), 1);
 const chosen = process.argv.slice(2).filter((word) => word !== "--firefox");
 let failures = 0;
 
@@ -20,8 +18,8 @@ process.on("unhandledRejection", (error) => faults.push(`unhandled: ${error?.sta
 
 for (const area of chosen.length > 0 ? chosen : all) {
     const isLoaded = await attempt(`${area}: setup`, () => import(`./${area}.test.mjs`));
-    for (const { name, run } of tests.splice(0)) {
-        if (isLoaded && ONLY.test(name)) await attempt(`${area}: ${name}`, run);
+    for (const { name, run, limitMs } of tests.splice(0)) {
+        if (isLoaded && ONLY.test(name)) await attempt(`${area}: ${name}`, run, limitMs);
     }
     await attempt(`${area}: cleanup`, async () => {
         await cluster.heal();
@@ -35,11 +33,11 @@ console.log(`${failures} failed`);
 process.exit(failures > 0 ? 1 : 0);
 
 /** Runs one step and reports it. Returns false if it threw. */
-async function attempt(name, run) {
+async function attempt(name, run, limitMs = TEST_MS) {
     const began = Date.now();
     let hasThrown = false;
     try {
-        await Promise.race([run(), setTimeout(TEST_MS).then(() => Promise.reject(new Error("it took too long")))]);
+        await Promise.race([run(), setTimeout(limitMs).then(() => Promise.reject(new Error("it took too long")))]);
     } catch (error) {
         hasThrown = true;
         const places = String(error?.stack).match(/[\w-]+\.test\.mjs:\d+/g) ?? [error?.stack];

@@ -8,5 +8,7 @@ async function count(job, tx) {
     console.log("job");
 }
 
+const client = library.connect();
+await client.raw.getCaller({});
 console.log("ready");
-await library.connect().queue("jobs", { rooms: "chat-*" }).work(count, { concurrency: 16, leaseMs: 5000 });
+await client.queue("jobs", { rooms: "chat-*" }).work(count, { concurrency: 16, leaseMs: 5000 });

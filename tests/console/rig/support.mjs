@@ -12,7 +12,7 @@ export const tests = [];
 export const cleanups = [];
 
 /** Registers a test. The tests of a file run in order, and may share pages. */
-export const test = (name, run) => void tests.push({ name, run });
+export const test = (name, run, limitMs) => void tests.push({ name, run, limitMs });
 /** Registers work for the end of the file. */
 export const after = (run) => void cleanups.push(run);
 
