@@ -54,3 +54,13 @@ fn the_console_shows_the_log_of_a_service_in_a_container() {
     let within = Duration::from_secs(300);
     enclosed(&[Need::Engine], within, || async { console::run("run.mjs", &["engine/logs"], &binary()?).await });
 }
+
+/// It opens no page, and takes too long to share the time limit of the other areas.
+#[test]
+fn pool_commits_each_job_once_in_many_rooms_under_faults() {
+    if let Err(missing) = Kit::find() {
+        return report_skipped(&test_name(), &missing);
+    }
+    let within = Duration::from_secs(3_500);
+    enclosed(&[Need::Isolation], within, || async { console::run("run.mjs", &["pools/faults"], &binary()?).await });
+}
