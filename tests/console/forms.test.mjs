@@ -1,23 +1,28 @@
 // The rules for all forms and buttons. The tests find those by themselves, so a new one is covered without a list.
 
-import { buttonOf, findActions, settled, watchCalls } from "./forms/crawl.mjs";
+import { buttonOf, findActions, settled, visit, watchCalls } from "./forms/crawl.mjs";
 import { createRecords } from "./forms/records.mjs";
-import { api, assert, faults, getOption, project, test, until } from "./rig.mjs";
-import { dialog } from "./steps.mjs";
+import { api, assert, faults, getOption, press, project, see, test, until } from "./rig.mjs";
+import { dialog, field, panel, submit } from "./steps.mjs";
 
 /** Destructive actions that have no stored record to compare: they name something that never changes, or run SQL. */
-const UNCONDITIONAL = /^(Revoke|Rotate|Purge|Run as write|Cancel job|End…)|queues\/jobs .*Delete/;
+const UNCONDITIONAL = /^(Revoke|Rotate|Purge|Run as write|Cancel job|End…|Delete team)|queues\/jobs .*Delete/;
 /** Actions that change nothing, or whose call takes the room's session, which `watchCalls` does not see. */
 const UNCOUNTED = /Export|Upload|Signed link|View as/;
 
 const site = await project("forms");
 const owner = await site.operator();
+const { raw } = owner;
+const NOTES = "rooms/lab/documents/notes";
+const typeInNotes = (insert) => raw.editText({ name: NOTES, root: "text", edits: [{ insert }] });
 const { readAll, changeAll } = await createRecords(owner, "projects/forms");
 const readingMethods = Object.values(api)
     .flatMap((part) => (part?.kind === "service" ? part.methods : []))
     .filter((method) => getOption(method, api.rules).effect === api.MethodRules_Effect.READ)
     .map(({ name }) => name);
 const page = await owner.open("", { prepare: (page) => page.addInitScript(watchCalls, readingMethods) });
+let interference;
+await page.exposeFunction("interfere", async () => void (await interference()));
 await page.getByRole("link", { name: "Rooms" }).first().waitFor();
 const follows = (url) =>
     url.startsWith(site.url()) && !/[?&]at=|queues\/(?!jobs)|rooms\/(?!lab)|audit\?|replay/.test(url);
@@ -99,9 +104,18 @@ async function changesSince(before) {
     return Object.keys({ ...before, ...after }).filter((path) => before[path] !== after[path]);
 }
 
+/** Lets another person write while the page's next write is on its way, so that only the server can notice. */
+async function interfere(write) {
+    interference = write;
+    await page.evaluate(() => void (window.beforeWrite = window.interfere));
+}
+
 async function expectConflict() {
-    await changeAll();
-    const theirs = await readAll();
+    let theirs;
+    await interfere(async () => {
+        await changeAll();
+        theirs = await readAll();
+    });
     for (let presses = 0; presses < 2; presses++) {
         await submitButton().press("Enter");
         await dialog(page).getByRole("group", { name: "Conflict" }).waitFor();
@@ -143,11 +157,70 @@ test("every edit form keeps what the person did not change, and shows a conflict
     }));
 
 test("every deletion and other change of a record shows a conflict", () =>
-    each(ofKind("record"), async (action) => {
-        await openDialog(action);
-        await fillRequired();
-        await expectConflict();
-    }));
+    each(
+        ofKind("record").filter(({ label }) => label !== "Rename…"),
+        async (action) => {
+            await openDialog(action);
+            await fillRequired();
+            await expectConflict();
+        },
+    ));
+
+test("a restore undoes no edit that the comparison has not shown", async () => {
+    const { version } = await raw.createDocumentVersion({ name: NOTES });
+    await typeInNotes("seen");
+    await visit(page, site.url(`rooms/lab/documents?path=notes&version=${version}`));
+    await see(dialog(page), "seen");
+    await interfere(() => typeInNotes("late"));
+    await press(dialog(page), "Restore");
+    await see(page, "the document has changed meanwhile");
+    await see(dialog(page), "late");
+    await submit(page, "Restore");
+    assert.doesNotMatch((await raw.describeDocument({ name: NOTES })).json, /seen|late/);
+});
+
+test("a renaming leaves alone the document that has taken the path", async () => {
+    await openDialog(actions.find(({ label }) => label === "Rename…"));
+    await field(dialog(page), "New path").fill("mine");
+    await interfere(async () => {
+        await raw.deleteDocument({ name: NOTES });
+        await typeInNotes("another");
+    });
+    const answered = page.waitForResponse(/RenameDocument/);
+    await submitButton().press("Enter");
+    await answered;
+    const { documents } = await raw.listDocuments({ parent: "rooms/lab" });
+    assert.equal(documents.map(({ name }) => name).join(), NOTES);
+    await page.reload();
+});
+
+test("moving a task overwrites no other move", async () => {
+    const team = owner.client.teams.get("crew");
+    const { id } = await team.addTask({ title: "other" });
+    await visit(page, site.url(`teams/crew/tasks?task=${id}`));
+    await press(page, "Assign");
+    await interfere(() => team.editTask(id, { assignee: "lead" }));
+    await field(dialog(page), "Assignee").selectOption("*");
+    await press(dialog(page), "Assign");
+    await see(dialog(page), "has changed meanwhile");
+    assert.equal((await team.task(id)).assignee, "lead");
+    await press(dialog(page), "Cancel");
+});
+
+test("deleting a failed job does not cancel its redrive", async () => {
+    const [parent, name] = ["rooms/lab/queues/work", "rooms/lab/jobs/work-1"];
+    await raw.sendItems({ parent, items: [{ body: Buffer.from("one"), keepResult: { seconds: 9000n } }] });
+    const [{ id }] = (await raw.receiveItems({ parent })).deliveries;
+    await raw.nackDeliveries({ parent, deliveries: [id], reject: true });
+    await visit(page, site.url("rooms/lab/queues/work?show=jobs&job=work-1"));
+    await press(panel(page), "Delete…");
+    await interfere(() => raw.redriveItems({ parent: `${parent}.dead`, items: [1n] }));
+    const answered = page.waitForResponse(/DeleteJob/);
+    await submitButton().press("Enter");
+    await answered;
+    assert.equal((await raw.getJob({ name })).job.state, api.JobState.WAITING);
+    await closed();
+});
 
 test("a double click on any button sends one write", () =>
     each(

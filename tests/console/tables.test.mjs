@@ -27,8 +27,8 @@ test("the grid shows another person's rows live and exactly, and restores a vers
     );
     await tab("Versions");
     await openRow(page, /^1/);
-    await press(page, "Restore");
-    await page.getByRole("button", { name: "Restore" }).waitFor({ state: "detached" });
+    await press(page, "Restore…");
+    await submit(page, "Restore");
     assert.equal((await ada.raw.getTable({ name: "rooms/checkout/tables/invoices" })).table.rowCount, 1n);
 });
 

@@ -18,6 +18,11 @@ import type {
 } from "./teams/types.js";
 import { type TeamView, type TeamWatchOptions, watch } from "./teams/watch.js";
 
+interface Condition {
+    /** Fails with `version_conflict` unless this is the record's present `etag`. `-` stands for an absent record. */
+    ifEtag?: string;
+}
+
 export class Teams {
     #connection: Connection;
 
@@ -91,13 +96,14 @@ export class Team {
     }
 
     /** Sets `TeamHold.limit`, and ends a hold. Only the owner may. */
-    setHoldLimit(limit: number): Promise<TeamHold> {
-        return this.#call("PUT", ["hold"], { limit });
+    setHoldLimit(limit: number, { ifEtag }: Condition = {}): Promise<TeamHold> {
+        return this.#call("PUT", ["hold"], { limit, if_etag: ifEtag });
     }
 
-    /** Returns one task with its whole texts. */
-    async task(id: string): Promise<TeamTask> {
-        return (await this.#call<{ task: TeamTask }>("GET", ["tasks", id])).task;
+    /** Returns one task with its whole texts. Its progress and report do not change the `etag`. */
+    async task(id: string): Promise<TeamTask & { etag: string }> {
+        const { task, etag } = await this.#call<{ task: TeamTask; etag: string }>("GET", ["tasks", id]);
+        return { ...task, etag };
     }
 
     /** Lists tasks with shortened texts: by default the unfinished ones. */
@@ -110,11 +116,11 @@ export class Team {
     }
 
     /** Rewords, reassigns, closes or reopens a task. The assignee `*` is any agent. */
-    async editTask(id: string, change: TaskChange): Promise<TeamTask> {
-        return (await this.#call<{ task: TeamTask }>("PATCH", ["tasks", id], change)).task;
+    async editTask(id: string, change: TaskChange, { ifEtag }: Condition = {}): Promise<TeamTask> {
+        return (await this.#call<{ task: TeamTask }>("PATCH", ["tasks", id], { ...change, if_etag: ifEtag })).task;
     }
 
-    agent(name: string): Promise<{ role: string; launch_prompt?: string; unread: number }> {
+    agent(name: string): Promise<{ role: string; launch_prompt?: string; unread: number; etag: string }> {
         return this.#call("GET", ["agents", name]);
     }
 
@@ -122,13 +128,17 @@ export class Team {
         return this.#call("POST", ["agents"], { name, role });
     }
 
-    async editAgent(name: string, change: { role?: string; launch_prompt?: string }): Promise<void> {
-        await this.#call("PATCH", ["agents", name], change);
+    async editAgent(
+        name: string,
+        change: { role?: string; launch_prompt?: string },
+        { ifEtag }: Condition = {},
+    ): Promise<void> {
+        await this.#call("PATCH", ["agents", name], { ...change, if_etag: ifEtag });
     }
 
     /** Removes an agent with its notes, inbox, invites and guests. */
-    async removeAgent(name: string): Promise<void> {
-        await this.#call("DELETE", ["agents", name]);
+    async removeAgent(name: string, { ifEtag }: Condition = {}): Promise<void> {
+        await this.#call("DELETE", ["agents", name], { if_etag: ifEtag });
     }
 
     /** Lists an agent's notes. Those beyond 48 KiB in all have no `value`; `note` reads them. */
@@ -142,15 +152,21 @@ export class Team {
     }
 
     async note(agent: string, key: string): Promise<string | undefined> {
-        return (await this.#call<{ value?: string }>("GET", ["agents", agent, "memory"], { key })).value;
+        return (await this.noteEntry(agent, key))?.value;
     }
 
-    async setNote(agent: string, key: string, value: string): Promise<void> {
-        await this.#call("PUT", ["agents", agent, "memory"], { key, value });
+    async noteEntry(agent: string, key: string): Promise<{ value: string; etag: string } | undefined> {
+        const path = ["agents", agent, "memory"];
+        const { value, etag } = await this.#call<{ value?: string; etag: string }>("GET", path, { key });
+        return value === undefined ? undefined : { value, etag };
     }
 
-    async deleteNote(agent: string, key: string): Promise<void> {
-        await this.#call("DELETE", ["agents", agent, "memory"], { key });
+    async setNote(agent: string, key: string, value: string, { ifEtag }: Condition = {}): Promise<void> {
+        await this.#call("PUT", ["agents", agent, "memory"], { key, value, if_etag: ifEtag });
+    }
+
+    async deleteNote(agent: string, key: string, { ifEtag }: Condition = {}): Promise<void> {
+        await this.#call("DELETE", ["agents", agent, "memory"], { key, if_etag: ifEtag });
     }
 
     /** Lists the scratchpad's entries without their values. */
@@ -164,17 +180,21 @@ export class Team {
     }
 
     /** With `ifVersion`, which is 0 for a new entry, fails with `version_conflict` if the entry has another. */
-    setPadEntry(key: string, value: string, { ifVersion }: { ifVersion?: number } = {}): Promise<{ version: number }> {
-        return this.#call("PUT", ["scratchpad"], { key, value, if_version: ifVersion });
+    setPadEntry(
+        key: string,
+        value: string,
+        { ifVersion, ifEtag }: Condition & { ifVersion?: number } = {},
+    ): Promise<{ version: number }> {
+        return this.#call("PUT", ["scratchpad"], { key, value, if_version: ifVersion, if_etag: ifEtag });
     }
 
-    async deletePadEntry(key: string): Promise<void> {
-        await this.#call("DELETE", ["scratchpad"], { key });
+    async deletePadEntry(key: string, { ifEtag }: Condition = {}): Promise<void> {
+        await this.#call("DELETE", ["scratchpad"], { key, if_etag: ifEtag });
     }
 
     /** Adds an account of the project. An administrator joins any team by passing its own name. */
-    async addPerson(name: string, role?: string): Promise<void> {
-        await this.#call("PUT", ["people"], { name, role });
+    async addPerson(name: string, role?: string, { ifEtag }: Condition = {}): Promise<void> {
+        await this.#call("PUT", ["people"], { name, role, if_etag: ifEtag });
     }
 
     async removePerson(name: string): Promise<void> {

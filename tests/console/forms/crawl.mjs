@@ -10,6 +10,7 @@ const SWITCHES = /^(view|show|tab|direction|kind)$/;
  * Runs in the page. Counts the calls under way, and keeps each one out of bundles.
  * While `window.writes` is a list, it takes each write, which then gets an empty answer and reaches no server.
  * A long write has a socket of its own, and is only counted.
+ * `window.beforeWrite` runs once, when the page has decided on a write and before the server gets it.
  */
 export function watchCalls(readingMethods) {
     const send = window.fetch;
@@ -31,9 +32,15 @@ export function watchCalls(readingMethods) {
         // A read-only query has the field `read_only`, which is 4 or 8.
         const readOnly = { ExecuteSql: "32,1,", QueryTables: "64,1," }[method];
         const reads = readingMethods.includes(method) || (readOnly && `${request.body},`.includes(`,${readOnly}`));
-        if (window.writes && (request.method ?? "GET") !== "GET" && !reads) {
+        const isWrite = (request.method ?? "GET") !== "GET" && !reads;
+        if (isWrite && window.writes) {
             window.writes.push(method ?? `${request.method} ${pathname}`);
             return method ? answer(success) : Response.json({});
+        }
+        if (isWrite && window.beforeWrite) {
+            const { beforeWrite } = window;
+            delete window.beforeWrite;
+            await beforeWrite();
         }
         const call = { pathname };
         window.calls.add(call);

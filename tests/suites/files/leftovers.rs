@@ -28,7 +28,8 @@ pub async fn check(users: [&User; 2], store: &ObjectStore, count: usize) -> Resu
     }
     eventually("rooms and a store without leftovers", || async {
         for user in users {
-            let left = DescribeFilesResponse { limits: None, revision: 0, ..user.usage().await? };
+            let left =
+                DescribeFilesResponse { limits: None, limits_etag: String::new(), revision: 0, ..user.usage().await? };
             ensure!(left == DescribeFilesResponse::default(), "{}: {left:?}", user.room);
         }
         let keys = store.keys().await?;

@@ -23,6 +23,8 @@ export interface TeamHold {
     /** Number of replies among agents, without a person's message or progress on a task, that starts a hold; 0 for never. */
     limit: number;
     replies: number;
+    /** Changes with `limit`. */
+    etag: string;
     /** Set while messages for agents are held. */
     held?: { since: string; messages: number };
 }
@@ -110,6 +112,7 @@ export interface SpectatorLink {
 export interface PadEntry {
     value: string;
     version: number;
+    etag: string;
     by?: string;
     time: string;
 }

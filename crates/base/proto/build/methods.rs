@@ -65,7 +65,7 @@ fn call(service: &Service, method: &Method) -> String {
             const METHOD: Method = Method {{
                 name: \"{name}\", path: \"/conclave.v1.{}/{name}\",
                 kind: Kind::{}, scope: Scope::{}, resume: Resume::{}, feature_level: FeatureLevel({feature_level}),
-                request_id_field: {}, at_most_once_field: {}, frame_field: {},
+                request_id_field: {}, at_most_once_field: {}, condition_field: {}, frame_field: {},
                 effect: Effect::{}, repeat: Repeat::{}, is_audited: {},
             }};
             #[allow(clippy::misnamed_getters)]
@@ -78,6 +78,7 @@ fn call(service: &Service, method: &Method) -> String {
         camel_case(&method.resume),
         number(&method.request_id),
         number(&method.at_most_once),
+        number(&method.condition),
         number(&method.frame),
         camel_case(&method.effect),
         camel_case(&method.repeat),

@@ -33,6 +33,7 @@ pub struct Method {
     pub resource: Option<FieldDescriptor>,
     pub request_id: Option<FieldDescriptor>,
     pub at_most_once: Option<FieldDescriptor>,
+    pub condition: Option<FieldDescriptor>,
     /// The field of `ClientFrame` that carries the request; `None` if the method is not available in sessions.
     pub frame: Option<FieldDescriptor>,
     /// True if the response has a field `revision`.
@@ -90,6 +91,7 @@ fn read(pool: &DescriptorPool, descriptor: &MethodDescriptor) -> Result<Method, 
         resource: request.get_field(1).filter(|field| matches!(field.name(), "name" | "parent")),
         request_id: with_role("FIELD_ROLE_REQUEST_ID"),
         at_most_once: with_role("FIELD_ROLE_AT_MOST_ONCE"),
+        condition: with_role("FIELD_ROLE_CONDITION"),
         frame: find_frame_field_by_message_type(pool, "ClientFrame", &request),
         has_revision: response.get_field_by_name("revision").is_some(),
         has_large_response: response.fields().any(|field| {

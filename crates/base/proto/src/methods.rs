@@ -15,7 +15,10 @@ use prost::Message;
 
 pub use crate::v1::method_rules::{Effect, Kind, Repeat, Resume, Scope};
 use crate::v1::{self, client_frame, server_frame};
-use crate::wire::Fields;
+use crate::wire::{Fields, Value};
+
+/// The feature level from which all hosts know the fields with `FIELD_ROLE_CONDITION`.
+pub const CONDITION_LEVEL: FeatureLevel = FeatureLevel(5);
 
 /// Properties of one RPC method, such as its gRPC path and the permission that it needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +39,8 @@ pub struct Method {
     /// gateway uses the numbers to read both fields without decoding the whole request.
     pub request_id_field: Option<u32>,
     pub at_most_once_field: Option<u32>,
+    /// Number of the request's field that needs [`CONDITION_LEVEL`] if it is set.
+    pub condition_field: Option<u32>,
     /// Protobuf field number that carries the method's request and response in the frames of a session. `None` if
     /// sessions cannot call the method.
     pub frame_field: Option<u32>,
@@ -105,6 +110,17 @@ impl Method {
             || (self.name == v1::GetEntryRequest::METHOD.name && is_for_update())
     }
 
+    /// True if this encoded request sets the method's condition.
+    pub fn has_condition(&self, request: &[u8]) -> bool {
+        let last = |field| Fields::of(request).flatten().filter(|(number, _)| *number == field).last();
+        !matches!(self.condition_field.and_then(last), None | Some((_, Value::Varint(0) | Value::Bytes([]))))
+    }
+
+    /// Returns the method with the feature level that a request with a condition needs.
+    pub fn with_condition(&self) -> Method {
+        Method { feature_level: self.feature_level.max(CONDITION_LEVEL), ..*self }
+    }
+
     /// True if a bundle can hold a small request of this method that does not [wait](Self::may_wait).
     pub fn can_be_bundled(&self) -> bool {
         matches!(self.kind, Kind::Read | Kind::Write | Kind::Ephemeral) && !self.may_wait(&[])
@@ -136,6 +152,7 @@ mod tests {
             feature_level: FeatureLevel::FIRST,
             request_id_field: Some(7),
             at_most_once_field: Some(8),
+            condition_field: None,
             frame_field: Some(61),
         };
         assert_eq!(Method::by_path(expected.path), Some(&expected));

@@ -2,6 +2,7 @@
 
 mod api;
 
+mod conditions;
 mod crowds;
 mod deleted_projects;
 mod deleted_records;

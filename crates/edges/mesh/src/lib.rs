@@ -26,6 +26,7 @@ mod board;
 mod caller;
 mod catalog;
 mod error;
+mod etags;
 mod instructions;
 mod limits;
 mod links;

@@ -123,6 +123,7 @@ async fn meter(
 }
 
 async fn dispatch(authority: &Authority, call: &Call<'_>, method: &Method, request: Run) -> Result<Bytes, Status> {
+    call.core.levels.check_condition(method, request.single())?;
     if let Some(file_method) = FileMethod::of(method) {
         return Box::pin(file_method.answer(authority, call, request)).await;
     }

@@ -53,12 +53,17 @@ impl Levels {
             _ => Ok(()),
         }
     }
+
+    /// Refuses an encoded request whose condition an old host would ignore.
+    pub fn check_condition(&self, method: &Method, request: &[u8]) -> Result<(), ApiError> {
+        if method.has_condition(request) { self.check(&method.with_condition()) } else { Ok(()) }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use conclave_proto::methods::Call;
-    use conclave_proto::v1::{ErrorReason, GetQueueRequest};
+    use conclave_proto::v1::{ErrorReason, GetQueueRequest, RestoreDocumentRequest, UpdateQueueRequest};
 
     use super::*;
 
@@ -74,5 +79,19 @@ mod tests {
         assert_eq!(error.reason, ErrorReason::NotYetAvailable);
         assert_eq!([&error.metadata["method"], &error.metadata["old_hosts"]], ["GetQueue", "a:1,c:1"]);
         assert_eq!(Levels::default().check(&later), Ok(()));
+    }
+
+    #[test]
+    fn condition_is_refused_while_a_host_would_ignore_it() {
+        fn check<R: Call>(levels: &Levels, request: R) -> Result<(), ApiError> {
+            levels.check_condition(&R::METHOD, &request.encode_to_vec())
+        }
+        let levels = Levels(RwLock::new(Some(Upgrading { cluster: FeatureLevel(4), hosts: Vec::new() })));
+        let update = |etag: &str| UpdateQueueRequest { name: "q".into(), etag: etag.into(), ..Default::default() };
+        assert_eq!([check(&levels, update("")), check(&Levels::default(), update("1"))], [Ok(()), Ok(())]);
+        let error = check(&levels, update("1")).expect_err("a refusal");
+        assert!(error.message.starts_with("UpdateQueue with a condition"), "{error:?}");
+        let error = check(&levels, RestoreDocumentRequest { if_revision: 7, ..Default::default() });
+        assert_eq!(error.expect_err("a refusal").reason, ErrorReason::NotYetAvailable);
     }
 }

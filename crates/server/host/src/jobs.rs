@@ -53,7 +53,8 @@ impl Jobs<'_> {
 
     pub fn describe(&self, id: &JobId, job: Job) -> Result<v1::Job, Fault> {
         let parked_attempt = job.flow.parked_attempt().filter(|_| !job.flow.awaited().is_empty());
-        let mut described = output::job(id, job).map_err(|why| unreadable(&why))?;
+        let etag = job.etag().to_string();
+        let mut described = v1::Job { etag, ..output::job(id, job).map_err(|why| unreadable(&why))? };
         if described.expire_time.is_none()
             && let Some(item) = read::item(self.tables, self.shard, self.room, &id.queue, id.item).map_err(broken)?
         {

@@ -12,7 +12,7 @@ use conclave_types::job::{
 use conclave_types::{JobAttempt, JobId, NameError, StreamPath};
 use prost::Message;
 
-/// Leaves out the result and the waits, and shows a job that has not ended as waiting.
+/// Leaves out the result, the waits and the etag, and shows a job that has not ended as waiting.
 pub fn job(id: &JobId, job: Job) -> Result<v1::Job, Malformed> {
     let (state, error) = match job.conclusion {
         None => (JobState::Waiting, String::new()),
@@ -34,6 +34,7 @@ pub fn job(id: &JobId, job: Job) -> Result<v1::Job, Malformed> {
         last_step: job.flow.last_step,
         open_wait_count: job.flow.open_waits,
         parent: job.flow.parent.map(|parent| parent.job.to_string()).unwrap_or_default(),
+        etag: String::new(),
     })
 }
 
@@ -79,6 +80,7 @@ pub fn value(stored: Bytes) -> Result<v1::JobValue, Malformed> {
     v1::JobValue::decode(stored).map_err(|_| Malformed("a stored value of a job is not readable"))
 }
 
+/// Leaves out the etag.
 pub fn stream(path: &StreamPath, stream: Stream) -> v1::Stream {
     let (state, error) = stream_state(stream.conclusion);
     v1::Stream {
@@ -92,6 +94,7 @@ pub fn stream(path: &StreamPath, stream: Stream) -> v1::Stream {
         ttl: stream.ttl_ms.map(duration_of_ms),
         create_time: Some(timestamp(stream.create_time)),
         update_time: Some(timestamp(stream.update_time)),
+        etag: String::new(),
     }
 }
 

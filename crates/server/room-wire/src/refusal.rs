@@ -16,7 +16,7 @@ pub fn refused(refusal: Refusal) -> ApiError {
         Refusal::ArchiveInconsistent => {
             (ErrorReason::ArchiveInvalid, "the archive's records contradict each other: export the room again")
         }
-        Refusal::EtagMismatch => (ErrorReason::EtagMismatch, "the etag is not the room's present one: read again"),
+        Refusal::EtagMismatch => (ErrorReason::EtagMismatch, "it has changed since this etag was read: read it again"),
         Refusal::RoomLocked => (ErrorReason::DeletionLocked, "the room is locked against deletion: unlock it first"),
         Refusal::TrashEntryNotFound => {
             (ErrorReason::TrashEntryNotFound, "the trash has no such entry: it has expired, or was restored or purged")

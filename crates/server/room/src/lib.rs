@@ -43,6 +43,7 @@ pub(crate) mod output;
 pub(crate) mod trash;
 
 pub(crate) mod commit;
+pub(crate) mod conditional;
 
 pub(crate) mod secret;
 
@@ -83,6 +84,7 @@ pub use command::{
 pub use commit::condition::CommitCondition;
 pub use commit::spans::CommitSpan;
 pub use commit::{Committed, ConditionOrWriteIndex};
+pub use conditional::Etag;
 pub use entry::Entry;
 pub use entry::changes::EntryChange;
 pub use entry::condition::EntryCondition;

@@ -34,7 +34,7 @@ macro_rules! operations {
             /// Returns the operation's type number, or `None` if the operation's outcome is not stored for retries. The
             /// type number is stored with the request id.
             pub(crate) fn kind(&self) -> Option<u8> {
-                match self {
+                match self.without_condition() {
                     $(Operation::$name(_) => $kind,)*
                 }
             }
@@ -98,6 +98,8 @@ operations! {
     DeleteEntry in entry::delete = Some(22),
     UpdateStateLimits in entry::update_limits = Some(23),
     Commit in commit = Some(24),
+    // It has the type number of the operation inside it.
+    Conditional in conditional = None,
     PutSecret in secret::put = Some(25),
     DeleteSecret in secret::delete = Some(26),
     CreateRoomKey in room_key::create = Some(27),
@@ -135,6 +137,14 @@ impl Operation {
         match self.target() {
             Target::Shard | Target::NewRoom(..) => None,
             Target::Room(room) | Target::Child(room, _) | Target::RoomKey(room, _) | Target::Job(room, _) => Some(room),
+        }
+    }
+
+    /// Returns the operation inside a [`Conditional`], and any other operation itself.
+    pub fn without_condition(&self) -> &Operation {
+        match self {
+            Operation::Conditional(conditional) => &conditional.operation,
+            other => other,
         }
     }
 

@@ -48,7 +48,7 @@ pub(crate) struct Piece {
 }
 
 impl Stream {
-    fn find(state: &State<'_>, room: RoomUid, path: &StreamPath) -> Result<Option<Stream>, TableError> {
+    pub(crate) fn find(state: &State<'_>, room: RoomUid, path: &StreamPath) -> Result<Option<Stream>, TableError> {
         load(&state.overlay, &state.keys.stream(room, path))
     }
 

@@ -7,7 +7,7 @@ use conclave_types::limits::{MAX_PARTICIPANTS, MAX_SUBSCRIPTIONS};
 use tonic::Code;
 
 use super::ApiError;
-use crate::methods::Method;
+use crate::methods::{CONDITION_LEVEL, Method};
 use crate::resource::ResourceError;
 use crate::v1::ErrorReason;
 use crate::wire::Malformed;
@@ -246,7 +246,8 @@ impl ApiError {
     /// not known to support the method, and may be empty.
     pub fn not_yet_available(method: &Method, old_hosts: &[&str]) -> Self {
         let (name, level, old_hosts) = (method.name, method.feature_level, old_hosts.join(","));
-        let mut message = format!("{name} is available once all hosts understand feature level {level}");
+        let how = if method.condition_field.is_some() && level == CONDITION_LEVEL { " with a condition" } else { "" };
+        let mut message = format!("{name}{how} is available once all hosts understand feature level {level}");
         if !old_hosts.is_empty() {
             message += &format!("; upgrade or start {old_hosts}");
         }

@@ -1,5 +1,6 @@
 //! Tests teams of agents that are left alone: holds, waiting tasks, restarted editors, and the trash.
 
+mod etags;
 mod holds;
 mod trash;
 mod waiting_tasks;

@@ -13,6 +13,7 @@ use crate::board::Page;
 use crate::caller::Caller;
 use crate::catalog;
 use crate::error::{Error, Result};
+use crate::etags;
 use crate::records::key;
 use crate::tools::{self, Answer, Arguments, fields, messages};
 
@@ -22,12 +23,14 @@ pub(super) async fn describe(caller: Arc<Caller>, meshwork: &str, agent: &str) -
     let actor = Actor::in_person(caller, meshwork).await?;
     actor.check_may_inspect(agent)?;
     let meshwork = actor.meshwork;
-    let prompt = meshwork.room.get::<String>(&key::prompt(agent)).await?;
+    let prompt = meshwork.room.get::<String>(&key::prompt(agent)).await?.map(|prompt| prompt.value);
     meshwork.read(|board| {
+        let role = &board.agent(agent)?.value.role;
         Ok(fields(json!({
             "name": agent,
-            "role": board.agent(agent)?.value.role,
-            "launch_prompt": prompt.map(|prompt| prompt.value),
+            "role": role,
+            "launch_prompt": prompt,
+            "etag": etags::of_agent(role, prompt.as_deref()),
             "unread": board.unread(agent),
             "live": board.live.get(agent).map(describe_window),
         })))

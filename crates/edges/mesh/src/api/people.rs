@@ -6,9 +6,11 @@ use serde_json::json;
 use super::body::Fields;
 use crate::caller::Caller;
 use crate::error::{Error, Result, check_below_limit};
+use crate::etags;
 use crate::limits::{MAX_PEOPLE, MAX_ROLE_BYTES};
 use crate::meshwork::Meshwork;
 use crate::records::{OWNER, PERSON, Person, key};
+use crate::room::revision_of;
 use crate::tools::{Answer, fields};
 use crate::web;
 
@@ -27,7 +29,8 @@ pub(super) async fn add(caller: &Caller, meshwork: &str, mut body: Fields) -> Re
     caller.require_account()?;
     let name = body.required_text("name", MAX_NAME_BYTES + 1)?;
     let role = body.text("role", MAX_ROLE_BYTES)?;
-    body.finish("name and role")?;
+    let etag = body.text("if_etag", etags::MAX_BYTES)?;
+    body.finish("name, role and if_etag")?;
     let meshwork = open_to_change(caller, meshwork, &name).await?;
     let account = account_of(&meshwork, &name)?;
     let added = meshwork.change_board(|board, transaction| {
@@ -38,6 +41,11 @@ pub(super) async fn add(caller: &Caller, meshwork: &str, mut body: Fields) -> Re
             board.set_counter("people", board.people.len() as u64 + 1, transaction);
         }
         let role = role.as_ref().or(known.map(|person| &person.value.role)).cloned().unwrap_or_default();
+        // A retry finds the role that it has set.
+        if known.is_none_or(|person| person.value.role != role) {
+            etags::check(etag.as_deref(), || known.map(|person| etags::of_text(&person.value.role)))?;
+        }
+        transaction.require(&key::person(account), revision_of(known));
         transaction.put(&key::person(account), &Person { role });
         Ok(fields(json!({"name": format!("{PERSON}{account}"), "created": known.is_none()})))
     });

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use http::request::Parts;
 use http::{Method, Response};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::{body, created, number_in_query, ok};
 use crate::actor::Actor;
@@ -14,7 +14,7 @@ use crate::caller::Caller;
 use crate::error::{Error, Result};
 use crate::tools::{self, Arguments, manage};
 use crate::web::{self, Body};
-use crate::{catalog, mcp};
+use crate::{catalog, etags, mcp};
 
 const TEXT_PARAMETERS: [&str; 6] = ["key", "page", "path", "prefix", "state", "if_etag"];
 
@@ -73,7 +73,7 @@ pub(super) fn find<'a>(method: &str, path: &[&'a str]) -> Option<Route<'a>> {
 
 impl Route<'_> {
     pub async fn call(&self, caller: Arc<Caller>, request: &Parts, body: &[u8]) -> Result<Response<Body>> {
-        let mut arguments = catalog::check_arguments(self.tool, self.arguments(request, body)?)?;
+        let mut arguments = self.checked(self.arguments(request, body)?)?;
         let answer = if matches!(self.tool, "create_meshwork" | "add_agent" | "edit_agent" | "remove_agent" | "link") {
             arguments.insert("meshwork".into(), json!(self.meshwork));
             manage::call(&caller, None, self.tool, &Arguments::new(arguments)).await?
@@ -87,6 +87,15 @@ impl Route<'_> {
             tools::call_as_agent(&actor, self.tool, &Arguments::new(arguments), call_id.as_deref()).await?
         };
         Ok(if request.method == Method::POST { created(answer) } else { ok(answer) })
+    }
+
+    fn checked(&self, mut arguments: Value) -> Result<Map<String, Value>> {
+        let given = arguments.as_object_mut().filter(|_| etags::TOOLS.contains(&self.tool));
+        let etag = given.and_then(|given| given.remove_entry("if_etag"));
+        if etag.as_ref().is_some_and(|(_, etag)| !etag.is_string()) {
+            return Err(Error::invalid("if_etag", "must be a string"));
+        }
+        Ok(catalog::check_arguments(self.tool, arguments)?.into_iter().chain(etag).collect())
     }
 
     fn arguments(&self, request: &Parts, body: &[u8]) -> Result<Value> {

@@ -96,6 +96,7 @@ impl Board {
     }
 
     pub fn set_reply_limit(&self, limit: u64, transaction: &mut Transaction) {
+        transaction.require(&key::hold(LIMIT), revision_of(self.hold.get(LIMIT)));
         transaction.put(&key::hold(LIMIT), &limit);
         self.restart_reply_count(transaction);
     }

@@ -42,6 +42,10 @@ impl Arguments {
         self.0.get(name) == Some(&Value::Bool(true))
     }
 
+    pub fn if_etag(&self) -> Option<&str> {
+        self.text("if_etag")
+    }
+
     /// Returns the argument `key` as the name of a note or scratchpad entry.
     pub fn entry_key(&self) -> Result<&str> {
         let key = self.required("key")?;

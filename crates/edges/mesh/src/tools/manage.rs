@@ -9,6 +9,7 @@ use crate::actor::Actor;
 use crate::board::Board;
 use crate::caller::Caller;
 use crate::error::{Code, Error, Result, check_below_limit};
+use crate::etags;
 use crate::limits::{MAX_AGENTS, MAX_LINKS, MAX_PROMPT_BYTES, MAX_ROLE_BYTES};
 use crate::meshwork::Meshwork;
 use crate::names::random_id;
@@ -28,7 +29,7 @@ pub(crate) async fn call(caller: &Caller, actor: Option<&Actor>, tool: &str, arg
     match tool {
         "add_agent" => add_agent(&meshwork, arguments).await,
         "edit_agent" => edit_agent(&meshwork, arguments).await,
-        "remove_agent" => Box::pin(remove::agent(&meshwork, arguments.required("name")?)).await,
+        "remove_agent" => Box::pin(remove::agent(&meshwork, arguments.required("name")?, arguments.if_etag())).await,
         "link" if arguments.is_argument_true("remove") => {
             remove::link(&meshwork, arguments.required("target_meshwork")?).await
         }
@@ -99,6 +100,8 @@ async fn edit_agent(meshwork: &Meshwork, arguments: &Arguments) -> Result<Answer
         let (role, prompt) = (new_role.unwrap_or(&agent.value.role), new_prompt.or(old_prompt.as_deref()));
         let mut transaction = Transaction::default();
         if role != agent.value.role || prompt != old_prompt.as_deref() {
+            // A retry changes nothing, and so does not get here.
+            etags::check(arguments.if_etag(), || Some(etags::of_agent(&agent.value.role, old_prompt.as_deref())))?;
             transaction.require(&key::agent(name), agent.revision);
             transaction.put(&key::agent(name), &Agent { role: role.to_owned() });
             if let Some(prompt) = prompt {

@@ -5,6 +5,7 @@ use serde_json::{Map, json};
 use super::{Answer, Arguments, fields};
 use crate::actor::Actor;
 use crate::error::{Code, Error, Result};
+use crate::etags;
 use crate::limits::{MAX_NOTE_BYTES, MAX_NOTES};
 use crate::records::key;
 use crate::room::Stored;
@@ -59,16 +60,19 @@ async fn add_note_revision_condition(
     transaction: &mut Transaction,
 ) -> Result<(String, bool)> {
     let key = key::note(format!("{agent}/{}", arguments.entry_key()?));
-    let revision = actor.meshwork.room.entry(&key).await?.map(|entry| entry.revision);
-    transaction.require(&key, revision.unwrap_or(0));
-    Ok((key, revision.is_some()))
+    let entry = actor.meshwork.room.entry(&key).await?;
+    let note = || entry.as_ref().and_then(Stored::<String>::decode);
+    etags::check(arguments.if_etag(), || note().map(|note| etags::of_text(&note.value)))?;
+    transaction.require(&key, entry.as_ref().map_or(0, |entry| entry.revision));
+    Ok((key, entry.is_some()))
 }
 
 pub(super) async fn recall(actor: &Actor, arguments: &Arguments) -> Result<Answer> {
     let (room, prefix) = (&actor.meshwork.room, key::note(format!("{}/", keeper(actor, arguments))));
     if arguments.text("key").is_some() {
         let note = room.get::<String>(&format!("{prefix}{}", arguments.entry_key()?)).await?;
-        return Ok(fields(json!({"found": note.is_some(), "value": note.map(|note| note.value)})));
+        let etag = etags::shown(actor, || note.as_ref().map(|note| etags::of_text(&note.value)));
+        return Ok(fields(json!({"found": note.is_some(), "value": note.map(|note| note.value), "etag": etag})));
     }
     let entries = room.list(&prefix, false, MAX_NOTES as usize).await?;
     let (mut memories, mut omitted) = (Map::new(), Vec::new());

@@ -6,6 +6,7 @@ use serde_json::json;
 use super::{Answer, fields};
 use crate::api::{invites, members};
 use crate::error::Result;
+use crate::etags;
 use crate::limits::MAX_NOTES;
 use crate::meshwork::Meshwork;
 use crate::names;
@@ -13,8 +14,9 @@ use crate::records::key;
 use crate::transaction::Transaction;
 
 /// Removes an agent with its invites, guests, notes and inbox. The upkeep then offers its tasks to the others.
-pub(super) async fn agent(meshwork: &Meshwork, name: &str) -> Result<Answer> {
+pub(super) async fn agent(meshwork: &Meshwork, name: &str, etag: Option<&str>) -> Result<Answer> {
     names::check("name", name)?;
+    checked_revision(meshwork, name, etag).await?;
     // The keys end first. Otherwise they would open a later agent of the same name.
     invites::revoke_open_invites_of(meshwork, name).await?;
     let guests: Vec<String> = meshwork.read(|board| {
@@ -23,13 +25,23 @@ pub(super) async fn agent(meshwork: &Meshwork, name: &str) -> Result<Answer> {
     for id in &guests {
         members::remove(meshwork, id).await?;
     }
-    let (found, _) = meshwork.change(|| plan_removal(meshwork, name)).await?;
+    let (found, _) = meshwork.change(|| plan_removal(meshwork, name, etag)).await?;
     Ok(fields(json!({"agent": name, "found": found})))
 }
 
-async fn plan_removal(meshwork: &Meshwork, name: &str) -> Result<(Transaction, bool)> {
+/// Returns the revision of the agent, if it exists. Every change of its launch prompt raises that revision too.
+async fn checked_revision(meshwork: &Meshwork, name: &str, etag: Option<&str>) -> Result<Option<u64>> {
+    let Some(agent) = meshwork.read(|board| board.agents.get(name).cloned()) else { return Ok(None) };
+    if etag.is_some() {
+        let prompt = meshwork.room.get::<String>(&key::prompt(name)).await?.map(|prompt| prompt.value);
+        etags::check(etag, || Some(etags::of_agent(&agent.value.role, prompt.as_deref())))?;
+    }
+    Ok(Some(agent.revision))
+}
+
+async fn plan_removal(meshwork: &Meshwork, name: &str, etag: Option<&str>) -> Result<(Transaction, bool)> {
     let mut transaction = Transaction::default();
-    let Some(revision) = meshwork.read(|board| board.agents.get(name).map(|agent| agent.revision)) else {
+    let Some(revision) = checked_revision(meshwork, name, etag).await? else {
         return Ok((transaction, false));
     };
     transaction.require(&key::agent(name), revision);

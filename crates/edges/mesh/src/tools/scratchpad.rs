@@ -6,6 +6,7 @@ use serde_json::json;
 use super::{Answer, Arguments, fields, truncate_to_answer_size_limit};
 use crate::actor::Actor;
 use crate::error::{Code, Error, Result, check_below_limit};
+use crate::etags;
 use crate::limits::{MAX_PAD_BYTES, MAX_PAD_ENTRIES};
 use crate::records::key;
 use crate::room::format_time;
@@ -32,6 +33,7 @@ pub(super) async fn get(actor: &Actor, arguments: &Arguments) -> Result<Answer> 
             "found": true,
             "value": String::from_utf8_lossy(&entry.value),
             "version": entry.version,
+            "etag": etags::shown(actor, || Some(etag_of(&entry))),
             "by": entry.headers.get("by"),
             "time": time(&entry),
         }),
@@ -42,7 +44,9 @@ pub(super) async fn get(actor: &Actor, arguments: &Arguments) -> Result<Answer> 
 pub(super) async fn set(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     let value = arguments.bounded("value", MAX_PAD_BYTES)?.unwrap_or_default();
     let key = key::pad(arguments.entry_key()?);
-    let Entry { version, revision, .. } = actor.meshwork.room.entry(&key).await?.unwrap_or_default();
+    let entry = actor.meshwork.room.entry(&key).await?;
+    etags::check(arguments.if_etag(), || entry.as_ref().map(etag_of))?;
+    let Entry { version, revision, .. } = entry.unwrap_or_default();
     if arguments.number("if_version").is_some_and(|expected| expected != version) {
         let message = format!("the entry has version {version}; read it again and merge your change");
         return Err(Error::new(Code::VersionConflict, message).with("version", version));
@@ -63,10 +67,15 @@ pub(super) async fn set(actor: &Actor, arguments: &Arguments, transaction: &mut 
 pub(super) async fn delete(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     let key = key::pad(arguments.entry_key()?);
     let entry = actor.meshwork.room.entry(&key).await?;
+    etags::check(arguments.if_etag(), || entry.as_ref().map(etag_of))?;
     if let Some(entry) = &entry {
         transaction.require(&key, entry.revision);
         transaction.delete(&key);
         actor.meshwork.read(|board| board.set_counter(COUNTER, board.counter(COUNTER).saturating_sub(1), transaction));
     }
     Ok(fields(json!({"found": entry.is_some()})))
+}
+
+fn etag_of(entry: &Entry) -> String {
+    etags::of_text(&String::from_utf8_lossy(&entry.value))
 }

@@ -47,6 +47,7 @@ pub fn restore(store: &mut Store, request: RestoreTableRequest) -> Result<Restor
     if request.version == 0 {
         return Err(Error::invalid("version", "is required; ListTableVersions shows the versions"));
     }
+    store.check_etag(&keys::Address::of_resource(&request.name, &request.branch)?.key(), &request.etag)?;
     let earlier = table.at(request.version)?;
     let current = indexes::all(&table)?.into_iter().map(|index| index.description);
     let carried = Vec::from_iter(current.chain(indexes::dropped(&earlier)?));

@@ -1,4 +1,4 @@
-//! Lets a client delete a database, table or memory only in the state that it has read.
+//! Lets a client delete a database, table or memory, or restore a table, only in the state that it has read.
 
 use conclave_proto::v1::ErrorReason;
 

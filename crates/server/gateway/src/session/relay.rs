@@ -214,9 +214,9 @@ impl<'a> Relay<'a> {
             else {
                 return true;
             };
-            let Some(Err(error)) =
-                Method::find_by_frame_field_number(body.field).map(|method| self.session.levels.check(method))
-            else {
+            let levels = &self.session.levels;
+            let check = |method| levels.check(method).and_then(|()| levels.check_condition(method, body.message));
+            let Some(Err(error)) = Method::find_by_frame_field_number(body.field).map(check) else {
                 return true;
             };
             // The method needs a higher feature level than this gateway knows of, so the request is rejected. But a

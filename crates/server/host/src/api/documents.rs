@@ -6,10 +6,10 @@ use conclave_proto::v1;
 use conclave_room::Outcome;
 use conclave_room::operation::{DeleteDocument, RenameDocument};
 use conclave_types::limits::MAX_AWARENESS_BYTES;
-use conclave_types::{DocumentPath, FeatureLevel, Revision};
+use conclave_types::{DocumentPath, Revision};
 
 use super::context::Context;
-use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, read, write};
+use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, check_level, if_etag, read, write};
 use super::target::{Room, Target};
 use crate::documents::{self, ChangeRequest, Prepared, PushRequest, edits, versions};
 use crate::events::feed::Subject;
@@ -193,7 +193,8 @@ impl Handler for v1::RenameDocumentRequest {
         let (room, to) = DocumentPath::parse(&self.new_name)?;
         ctx.check_is_same_room(&room)?;
         scope::check_may_edit_document(&ctx.claims, &to)?;
-        write(RenameDocument { room: ctx.room, from, to }, |_, outcome| match outcome {
+        let operation = RenameDocument { room: ctx.room, from, to };
+        write(if_etag::<Self>(ctx, &self.etag, operation)?, |_, outcome| match outcome {
             Outcome::DocumentRenamed { revision } => Ok(v1::RenameDocumentResponse { revision: revision.0 }),
             other => Err(Self::fault(other)),
         })
@@ -205,8 +206,8 @@ impl Handler for v1::DeleteDocumentRequest {
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
         let if_revision = (self.if_revision > 0).then_some(Revision(self.if_revision));
-        if if_revision.is_some() && ctx.shard.feature_level() < FeatureLevel(5) {
-            return Err(Fault::not_yet_available(&Self::METHOD, &[]));
+        if if_revision.is_some() {
+            check_level(ctx, &Self::METHOD.with_condition())?;
         }
         let mut trash = super::trash::terms(ctx, self.purge)?;
         if let Some(terms) = &mut trash {

@@ -7,7 +7,7 @@ use conclave_room_wire::files;
 use conclave_types::{FilePath, NameError};
 
 use super::context::Context;
-use super::handler::{Admission, Handler, Opening, StreamHandler, read, write};
+use super::handler::{Admission, Handler, Opening, StreamHandler, if_etag, read, write};
 use super::target::Room;
 use super::trash;
 use crate::events::feed::Subject;
@@ -147,7 +147,8 @@ impl Handler for v1::UpdateFileLimitsRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        write(requests::update_limits(ctx.room, self.limits)?, |_, outcome| match outcome {
+        let operation = requests::update_limits(ctx.room, self.limits)?;
+        write(if_etag::<Self>(ctx, &self.etag, operation)?, |_, outcome| match outcome {
             Outcome::RoomUpdated { revision } => Ok(v1::UpdateFileLimitsResponse { revision: revision.0 }),
             other => Err(Self::fault(other)),
         })

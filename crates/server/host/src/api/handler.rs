@@ -3,7 +3,8 @@
 use conclave_auth::Claims;
 use conclave_proto::methods::{Call, Kind, Method};
 use conclave_proto::v1::ErrorReason;
-use conclave_room::{Operation, Outcome};
+use conclave_room::operation::Conditional;
+use conclave_room::{Etag, Operation, Outcome};
 use conclave_room_wire::refusal::refused;
 use conclave_types::{FeatureLevel, Revision, RoomName};
 use futures::future::BoxFuture;
@@ -95,6 +96,16 @@ pub fn write<T>(
     reply: impl FnOnce(&Context, Outcome) -> Result<T, Fault> + Send + 'static,
 ) -> Result<Admitted<T>, Fault> {
     Ok(Admitted::Write(operation.into(), Box::new(reply)))
+}
+
+/// Makes the operation depend on the request's `etag`, unless that is empty. Only the state machine compares the etag,
+/// because only it can recognise the retry of a write that has succeeded.
+pub fn if_etag<R: Call>(ctx: &Context, etag: &str, operation: impl Into<Operation>) -> Result<Operation, Fault> {
+    if etag.is_empty() {
+        return Ok(operation.into());
+    }
+    check_level(ctx, &R::METHOD.with_condition())?;
+    Ok(Conditional { etag: Etag::parse(etag), operation: Box::new(operation.into()) }.into())
 }
 
 /// Accepts a request as a read that `work` performs. `work` gets a copy of the context, because it may run later.

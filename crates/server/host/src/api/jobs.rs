@@ -11,7 +11,7 @@ use conclave_types::job::{MAX_PROGRESS_BYTES, MAX_RESULT_BYTES, MAX_STEP_NAME_BY
 use conclave_types::{JobAttempt, JobId, QueueName};
 
 use super::context::Context;
-use super::handler::{Admission, Handler, Opening, StreamHandler, check_level, read, write};
+use super::handler::{Admission, Handler, Opening, StreamHandler, check_level, if_etag, read, write};
 use crate::events::feed::Subject;
 use crate::faults::Fault;
 use crate::fields;
@@ -94,7 +94,8 @@ impl Handler for v1::DeleteJobRequest {
     type Target = JobId;
 
     async fn admit(self, ctx: &Context, id: JobId) -> Admission<Self> {
-        write(CancelJob { forget: true, ..cancellation(ctx, id) }, |_, outcome| match outcome {
+        let operation = CancelJob { forget: true, ..cancellation(ctx, id) };
+        write(if_etag::<Self>(ctx, &self.etag, operation)?, |_, outcome| match outcome {
             Outcome::ItemsCancelled { revision, .. } => Ok(v1::DeleteJobResponse { revision: revision.0 }),
             other => Err(Self::fault(other)),
         })

@@ -10,7 +10,7 @@ use conclave_room_wire::results;
 use conclave_types::{FeatureLevel, QueueName};
 
 use super::context::{Context, Frame};
-use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, check_level, read, write};
+use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, check_level, if_etag, read, write};
 use super::target::{Room, Target};
 use crate::events::feed::Subject;
 use crate::faults::Fault;
@@ -41,7 +41,7 @@ impl Handler for v1::UpdateQueueRequest {
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
         let operation = admission::configure(ctx.room, queue.clone(), Configure::Update, self.settings)?;
         check_dead_letter_queue_permission(ctx, &operation)?;
-        write(operation, move |ctx, outcome| match outcome {
+        write(if_etag::<Self>(ctx, &self.etag, operation)?, move |ctx, outcome| match outcome {
             Outcome::QueueConfigured { revision } => {
                 let queue = reads::current_queue_state(&ctx.shard, ctx.room, &ctx.room_name, &queue)?;
                 Ok(v1::UpdateQueueResponse { queue, revision: revision.0 })
@@ -65,7 +65,8 @@ impl Handler for v1::DeleteQueueRequest {
     type Target = QueueName;
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
-        write(DeleteQueue { room: ctx.room, queue }, |_, outcome| match outcome {
+        let operation = DeleteQueue { room: ctx.room, queue };
+        write(if_etag::<Self>(ctx, &self.etag, operation)?, |_, outcome| match outcome {
             Outcome::QueueDeleted { revision } => Ok(v1::DeleteQueueResponse { revision: revision.0 }),
             other => Err(Self::fault(other)),
         })
@@ -236,7 +237,8 @@ impl Handler for v1::PurgeItemsRequest {
     type Target = QueueName;
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
-        write(admission::purge_items(ctx.room, queue, &self)?, |_, outcome| match outcome {
+        let operation = admission::purge_items(ctx.room, queue, &self)?;
+        write(if_etag::<Self>(ctx, &self.etag, operation)?, |_, outcome| match outcome {
             Outcome::ItemsPurged { purged, left, revision } => Ok(results::purged(purged, left, revision)),
             other => Err(Self::fault(other)),
         })

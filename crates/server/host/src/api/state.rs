@@ -8,7 +8,7 @@ use conclave_room_wire::entries;
 use conclave_types::{EntryKey, FeatureLevel};
 
 use super::context::Context;
-use super::handler::{Admission, Handler, Opening, StreamHandler, read, write};
+use super::handler::{Admission, Handler, Opening, StreamHandler, if_etag, read, write};
 use super::target::Room;
 use crate::events::feed::{self, Subject};
 use crate::events::hub::Listener;
@@ -185,7 +185,8 @@ impl Handler for v1::UpdateStateLimitsRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        write(requests::update_limits(ctx.room, self.limits)?, |_, outcome| match outcome {
+        let operation = requests::update_limits(ctx.room, self.limits)?;
+        write(if_etag::<Self>(ctx, &self.etag, operation)?, |_, outcome| match outcome {
             Outcome::RoomUpdated { revision } => Ok(v1::UpdateStateLimitsResponse { revision: revision.0 }),
             other => Err(Self::fault(other)),
         })

@@ -4,14 +4,14 @@ use conclave_proto::items::{MAX_CONTENT_TYPE_BYTES, is_json};
 use conclave_proto::v1;
 use conclave_room::operation::{AppendToStream, CloseStream, DeleteStream};
 use conclave_room::read::StreamView;
-use conclave_room::{Outcome, OutputRefusal};
+use conclave_room::{Outcome, OutputRefusal, Stream};
 use conclave_room_wire::output;
 use conclave_types::job::MAX_APPEND_BYTES;
 use conclave_types::limits::MAX_REASON_BYTES;
 use conclave_types::{JobAttempt, KeyPrefix, StreamPath};
 
 use super::context::Context;
-use super::handler::{Admission, Handler, Opening, StreamHandler, read, write};
+use super::handler::{Admission, Handler, Opening, StreamHandler, if_etag, read, write};
 use super::target::Room;
 use crate::events::feed::{Follow, IfMissing, Subject};
 use crate::faults::Fault;
@@ -63,7 +63,8 @@ impl Handler for v1::DeleteStreamRequest {
     type Target = StreamPath;
 
     async fn admit(self, ctx: &Context, path: StreamPath) -> Admission<Self> {
-        write(DeleteStream { room: ctx.room, path }, |_, outcome| match outcome {
+        let operation = DeleteStream { room: ctx.room, path };
+        write(if_etag::<Self>(ctx, &self.etag, operation)?, |_, outcome| match outcome {
             Outcome::RoomUpdated { revision } => Ok(v1::DeleteStreamResponse { revision: revision.0 }),
             other => Err(Self::fault(other)),
         })
@@ -80,7 +81,7 @@ impl Handler for v1::ReadStreamRequest {
             let view = view.ok_or_else(|| output::refused(OutputRefusal::StreamNotFound))?;
             streams::check_offset(&view, self.offset)?;
             let piece = Some(streams::read(&view, self.offset)?.piece);
-            Ok(v1::ReadStreamResponse { stream: Some(output::stream(&path, view.stream)), piece, revision: revision.0 })
+            Ok(v1::ReadStreamResponse { stream: Some(describe(&path, view.stream)), piece, revision: revision.0 })
         })
     }
 }
@@ -116,7 +117,7 @@ impl Handler for v1::ListStreamsRequest {
                 );
                 after = None;
                 for (path, stream) in found.map_err(broken)? {
-                    if ctx.claims.may_read_stream(path.as_str()) && !page.add(output::stream(&path, stream)) {
+                    if ctx.claims.may_read_stream(path.as_str()) && !page.add(describe(&path, stream)) {
                         break 'pages page.resources.last().map(|last| last.path.clone()).unwrap_or_default();
                     }
                     after = Some(path);
@@ -141,4 +142,8 @@ fn default_type(ctx: &Context, path: &StreamPath) -> Result<String, Fault> {
     let tables = ctx.shard.tables();
     let found = StreamView::open(&tables, ctx.shard.id(), ctx.room, path).map_err(broken)?;
     Ok(found.map_or_else(|| "text/plain".into(), |view| view.stream.content_type))
+}
+
+fn describe(path: &StreamPath, stream: Stream) -> v1::Stream {
+    v1::Stream { etag: stream.etag().to_string(), ..output::stream(path, stream) }
 }

@@ -183,5 +183,6 @@ fn resource(room: &RoomName, document: &DocumentView) -> v1::Document {
         revision: document.revision.0,
         update_count: document.updates,
         update_bytes: document.bytes,
+        etag: document.etag().to_string(),
     }
 }

@@ -83,6 +83,7 @@ struct RestoreContext<'a> {
     room: RoomUid,
     path: DocumentPath,
     request_id: Option<Bytes>,
+    if_revision: Option<Revision>,
 }
 
 pub async fn restore(
@@ -96,7 +97,8 @@ pub async fn restore(
     let (wanted, request_id) = (RestoreTarget::of(request.target)?, fields::request_id(&request.request_id)?);
     let mut writer = leading.documents.writer(room, &path).lock_owned().await;
     shard.wait_for_read_consistency(Consistency::Linearizable.into()).await?;
-    let restoring = RestoreContext { shard, leading, claims, room, path, request_id };
+    let if_revision = optional(request.if_revision);
+    let restoring = RestoreContext { shard, leading, claims, room, path, request_id, if_revision };
     if let Some(response) = restoring.first_result_if_retry()? {
         return Ok(response);
     }
@@ -142,11 +144,16 @@ impl RestoreContext<'_> {
         client: YjsClient,
     ) -> Result<v1::RestoreDocumentResponse, Fault> {
         let whole = DocumentReader::of(self.shard, self.room, document.number);
+        // The restore undoes only what this snapshot holds, so a later edit needs no condition: it is kept.
+        let header = whole.header()?;
+        if self.if_revision.is_some_and(|required| required != header.document.revision) {
+            return Err(refused(Refusal::DocumentDiffers { revision: header.document.revision }));
+        }
         let same = v1::RestoreDocumentResponse { revision: document.revision.0, previous_version: 0 };
         let Some(version) = wanted.find(document, &whole.versions()?, self.leading.time.offset())? else {
             return Ok(same);
         };
-        let held = whole.header()?.bytes();
+        let held = header.bytes();
         let loaded = held + whole.size_at_saved_version(Some(version))?;
         let parts = self.shard.workers().load(loaded, move || parts(&whole, version, client)).await??;
         let added = parts.iter().map(|part| part.len() as u64).sum::<u64>();

@@ -117,6 +117,7 @@ pub fn describe(at: RoomOnLeader<'_>) -> Result<v1::DescribeFilesResponse, Fault
         retired_bytes: header.retired_bytes,
         part_count: header.parts,
         limits: Some(files::limits(header.limits)),
+        limits_etag: header.limits.etag().to_string(),
         revision: view.revision.0,
     })
 }

@@ -183,7 +183,7 @@ impl Recorder {
 
 /// Returns the room, a record that has no items yet, and the number of items to send.
 fn intended_write(origin: &Origin, operation: &Operation) -> Option<(RoomUid, QueueWrite, usize)> {
-    let (queue, kind, sent, delivery): (_, _, &[Bytes], Option<&DeliveryId>) = match operation {
+    let (queue, kind, sent, delivery): (_, _, &[Bytes], Option<&DeliveryId>) = match operation.without_condition() {
         Operation::SendItems(send) => (&send.queue, Kind::Sent, &send.items, None),
         Operation::MergedSends(sends) => (&sends.queue, Kind::Sent, &sends.items, None),
         Operation::AckDeliveries(ack) => (&ack.queue, Kind::Acked, &[], ack.deliveries.first()),

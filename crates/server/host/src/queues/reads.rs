@@ -209,6 +209,7 @@ fn queue(room: &RoomName, view: &QueueView) -> v1::Queue {
         size_bytes: view.bytes,
         settings: Some(settings(&view.settings)),
         totals: Some(totals(&view.totals)),
+        etag: view.settings.etag().to_string(),
     }
 }
 

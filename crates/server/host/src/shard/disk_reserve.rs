@@ -104,6 +104,7 @@ fn adds_data(operation: &Operation) -> bool {
         // Even an editor that only reads sends an update with the deletions that it knows, when it connects.
         Operation::PushUpdate(push) => !push.clocks.added.is_empty(),
         Operation::Commit(commit) => commit.writes.iter().any(adds_data),
+        Operation::Conditional(conditional) => adds_data(&conditional.operation),
         Operation::DeleteRoom(_)
         | Operation::LockRoom(_)
         | Operation::ChangeTrash(_)

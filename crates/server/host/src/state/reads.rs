@@ -274,6 +274,7 @@ pub async fn describe(
         change_count: header.changes,
         kept_after_revision: header.trimmed_to.0,
         limits: Some(entries::limits(header.limits)),
+        limits_etag: header.limits.etag().to_string(),
         revision: view.revision.0,
     })
 }

@@ -5,6 +5,7 @@
 
 mod again;
 mod commit;
+mod conditional;
 mod documents;
 mod origins;
 mod queues;
@@ -106,6 +107,7 @@ impl Decoder<'_> {
             30 => self.push_again(body),
             34 => self.decode_merged_sends(body),
             commit::FIELD => self.commit(body),
+            conditional::FIELD => self.conditional(body),
             _ => rare::decode(kind, body),
         }
     }

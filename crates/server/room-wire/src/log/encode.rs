@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use conclave_room::operation::{
-    AckDeliveries, AttachSession, CreateRoom, DeleteRoom, ExtendLeases, LeaseItems, MergedSends, NackDeliveries,
-    PostMessage, PushUpdate, SendItems, UpdateRoom,
+    AckDeliveries, AttachSession, Conditional, CreateRoom, DeleteRoom, ExtendLeases, LeaseItems, MergedSends,
+    NackDeliveries, PostMessage, PushUpdate, SendItems, UpdateRoom,
 };
 use conclave_room::{Advance, Command, MessageRetention, Operation, Origin, Receiver, Stamp};
 use conclave_types::{DeliveryId, ParticipantName, QueueName, RoomUid, UpdateClocks};
@@ -186,6 +186,10 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
             bytes(out, 4, message);
         }),
         Operation::Commit(commit) => nested(out, 40, expected, |out| commit::fields(out, commit)),
+        Operation::Conditional(Conditional { etag, operation: then }) => nested(out, 180, expected, |out| {
+            uint(out, 1, etag.0);
+            nested(out, 2, expected, |out| self::operation(out, then));
+        }),
         Operation::Advance(Advance { limit }) => nested(out, 17, 0, |out| uint(out, 1, u64::from(*limit))),
         rare::any_operation!() => rare::encode(out, operation),
     }

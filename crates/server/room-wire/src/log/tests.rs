@@ -1,6 +1,7 @@
 //! Tests that log entries round-trip, match the generated protobuf types, and keep the same encoding across releases.
 
 mod commits;
+mod conditional;
 mod files;
 mod output;
 mod secrets_and_room_keys;

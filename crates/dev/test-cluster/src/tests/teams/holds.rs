@@ -45,7 +45,8 @@ async fn endless_exchange_is_held_and_arrives_whole_once_the_owner_allows_it() -
         team.must("DELETE hold", Value::Null).await
     };
     let (lost, hold) = tokio::try_join!(a.wait(50), allow)?;
-    assert_eq!((&lost["timed_out"], hold), (&json!(false), json!({"limit": 100, "replies": 0})));
+    assert_eq!(lost["timed_out"], false);
+    assert_eq!(hold, json!({"limit": 100, "replies": 0, "etag": hold["etag"]}));
     a.after.set(before_loss);
     assert_eq!(a.hear().await?, ["noted 101", "anybody?"]);
     assert_eq!(b.hear().await?, ["anybody?"]);

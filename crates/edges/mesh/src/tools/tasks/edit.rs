@@ -9,6 +9,7 @@ use super::{news, waiting};
 use crate::actor::Actor;
 use crate::board::{Board, task_number};
 use crate::error::{Code, Error, Result, check_below_limit};
+use crate::etags;
 use crate::limits::{MAX_DETAIL_BYTES, MAX_OPEN_TASKS, MAX_REPORT_BYTES};
 use crate::records::{Assignment, Blockers, EVERYBODY, Task, TaskState};
 use crate::tools::{Answer, Arguments, fields};
@@ -19,6 +20,7 @@ pub(crate) async fn edit(actor: &Actor, arguments: &Arguments, transaction: &mut
     if !actor.is_person() && old.by != actor.agent {
         return Err(Error::new(Code::Forbidden, format!("only {} or a person can change this task; ask them", old.by)));
     }
+    etags::check(arguments.if_etag(), || Some(etags::of_task(&old, state)))?;
     let stored_state = std::mem::replace(&mut old.assignment.state, state);
     let is_closed = matches!(state, TaskState::Done | TaskState::Failed);
     let (waits_for, old_blockers) = (waiting::requested(arguments)?, &old.assignment.blockers);

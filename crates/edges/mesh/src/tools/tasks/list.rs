@@ -12,6 +12,7 @@ use super::store::{closed_task_key_prefix, load, load_task_for_update, show};
 use crate::actor::Actor;
 use crate::board::task_number;
 use crate::error::{Error, Result};
+use crate::etags;
 use crate::names::shorten;
 use crate::records::{Assignment, TaskState};
 use crate::room::Stored;
@@ -66,7 +67,8 @@ pub(crate) async fn list(actor: &Actor, arguments: &Arguments) -> Result<Answer>
     let meshwork = &actor.meshwork;
     if let Some(id) = arguments.text("task") {
         let (task, state) = load_task_for_update(meshwork, id, &mut Transaction::default()).await?;
-        return Ok(fields(json!({"task": meshwork.read(|board| show(board, &task, state))})));
+        let etag = etags::shown(actor, || Some(etags::of_task(&task, state)));
+        return Ok(fields(json!({"task": meshwork.read(|board| show(board, &task, state)), "etag": etag})));
     }
     let states: &[TaskState] = match arguments.text("state") {
         Some("open") => &[Open],

@@ -1,8 +1,8 @@
 //! Tests watches, branches, and the life of versions.
 
 use conclave_proto::v1::{
-    CreateTableBranchRequest, CreateTableRequest, DeleteTableBranchRequest, ListTableBranchesRequest,
-    ListTablesRequest, TableColumn,
+    CreateTableBranchRequest, CreateTableRequest, DeleteTableBranchRequest, ErrorReason, GetTableRequest,
+    ListTableBranchesRequest, ListTablesRequest, TableColumn,
 };
 
 use super::*;
@@ -39,6 +39,19 @@ fn version_is_kept_for_a_week_after_it_was_replaced() {
     room.now_ms += KEEP_MS;
     run(&mut room, "INSERT INTO t VALUES (9, 'Ida')");
     refused(call!(room, RestoreTableRequest { version: 2 }), "version 2");
+}
+
+#[test]
+fn restore_with_an_etag_fails_after_another_write() {
+    let mut room = people();
+    let read = |room: &mut TestRoom| call!(room, GetTableRequest {}).unwrap().table.unwrap();
+    let stale = read(&mut room);
+    run(&mut room, "INSERT INTO t VALUES (9, 'Ida')");
+    let fresh = read(&mut room);
+    let refusal = call!(room, RestoreTableRequest { version: stale.version, etag: stale.etag }).unwrap_err();
+    assert_eq!((refusal.0.reason, &read(&mut room)), (ErrorReason::EtagMismatch, &fresh));
+    call!(room, RestoreTableRequest { version: stale.version, etag: fresh.etag }).unwrap();
+    assert_eq!(read(&mut room).row_count, stale.row_count);
 }
 
 #[test]

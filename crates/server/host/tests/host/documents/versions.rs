@@ -47,7 +47,8 @@ impl Caller {
         request_id: &str,
     ) -> Result<v1::RestoreDocumentResponse, Status> {
         let (name, request_id) = (NOTES.into(), request_id.into());
-        let request = self.request(v1::RestoreDocumentRequest { name, target: Some(target), request_id });
+        let request =
+            self.request(v1::RestoreDocumentRequest { name, target: Some(target), request_id, if_revision: 0 });
         Ok(self.documents().restore_document(request).await?.into_inner())
     }
 }

@@ -86,15 +86,17 @@ async fn check_read_and_limit_methods(transport: &mut Transport, revision: u64) 
     let updated = transport.send(update_limits(v1::StateLimits { max_entries: 7, ..Default::default() })).await;
     let limits =
         v1::StateLimits { max_entries: 7, max_bytes: 1 << 30, max_changes: 10_000, max_change_bytes: 256 << 20 };
+    let described = transport.send(describe()).await;
     let expected = v1::DescribeStateResponse {
         entry_count: 1,
         size_bytes: ("visits".len() + "-2".len()) as u64,
         change_count: 5,
         kept_after_revision: 0,
         limits: Some(limits),
+        limits_etag: described.limits_etag.clone(),
         revision: updated.revision,
     };
-    assert_eq!(transport.send(describe()).await, expected);
+    assert_eq!(described, expected);
 }
 
 #[tokio::test]

@@ -6,16 +6,22 @@ import { preview } from "./values";
 /** Fields that change with every write, or without one. */
 const NOT_SETTINGS = /^(\$.*|etag|revision|updateTime|status|tokenEpoch|lastRun|nextRunTime)$/;
 /** Parts of a field's path that tell a person nothing. */
-const WRAPPERS = /^(settings|case)$/;
+const WRAPPERS = /^(settings|limits|case)$/;
 
 export function isEqual(one: unknown, other: unknown): boolean {
     if (!isObject(one) || !isObject(other)) return one === other;
     return Object.keys({ ...one, ...other }).every((key) => isEqual(one[key], other[key]));
 }
 
-/** A record's etag decides, if it has one. */
+/** A record's etag and revision decide, if it has an etag. */
 export function hasChanged(seen: unknown, now: unknown): boolean {
-    return isObject(seen) && isObject(now) && seen.etag ? seen.etag !== now.etag : !isEqual(seen, now);
+    if (!isObject(seen) || !isObject(now) || !seen.etag) return !isEqual(seen, now);
+    return seen.etag !== now.etag || seen.revision !== now.revision;
+}
+
+/** True if the record comes from a node that does not know its etag. */
+export function lacksEtag(record: unknown): boolean {
+    return isObject(record) && record.etag === "";
 }
 
 /** Returns each field that differs, such as `{ "Max attempts": "3 → 5" }`. */

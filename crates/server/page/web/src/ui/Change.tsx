@@ -3,13 +3,13 @@
 import { ConclaveError } from "conclave-client";
 import { type MouseEvent, type ReactNode, useEffect, useRef, useState } from "react";
 
-import { differences, hasChanged, isEqual } from "../data/changes";
+import { differences, hasChanged, isEqual, lacksEtag } from "../data/changes";
 import { Action, type ActionProps } from "./Action";
 import { Button } from "./Button";
 import { Facts, Section } from "./Card";
 import { isSecondClick, settling } from "./write";
 
-/** The etag of a quota, provider or pool that must not exist yet. */
+/** The etag of a quota, provider, pool or team's record that must not exist yet. */
 export const ABSENT = "-";
 
 type Look = Omit<ActionProps, "run" | "direct" | "notice" | "writes">;
@@ -18,9 +18,9 @@ type Read<T> = () => Promise<T | undefined>;
 export interface ChangeProps<T> extends Look {
     /** The record as the screen shows it. Without this property, `read` fetches it when the dialog opens. */
     record?: T;
-    /** Fetches the record. Its `etag` tells whether it has changed, or else all its fields do. */
+    /** Fetches the record, to show a conflict that the server has reported. */
     read: Read<T>;
-    /** Sends the etag or revision of `seen` with its request. */
+    /** Must send the etag or revision of `seen` with its request: nothing else notices a conflict. */
     run(seen: T): unknown;
 }
 
@@ -29,6 +29,10 @@ export function Change<T>(props: ChangeProps<T>) {
     const { record, read, run, onOpen, ...look } = props;
     const guard = useGuard(record);
     const verb = look.submit ?? look.label.replace(/…$/, "");
+    const runOnRecord = (seen: T | undefined) => {
+        if (seen === undefined) throw new ConclaveError("it does not exist", { code: "NOT_FOUND" });
+        return run(seen);
+    };
     return (
         <Action
             {...look}
@@ -37,7 +41,7 @@ export function Change<T>(props: ChangeProps<T>) {
                 guard.open("record" in props ? undefined : read);
                 onOpen?.();
             }}
-            run={() => guard.write(read, (seen) => run(seen as T))}
+            run={() => guard.write(read, runOnRecord)}
             notice={guard.notice(guard.conflict?.now !== undefined && `${verb} anyway`)}
         />
     );
@@ -132,7 +136,7 @@ export function Edit<T, Draft extends object>(props: EditProps<T, Draft>) {
     );
 }
 
-/** Remembers the record that a dialog has opened with, and refuses writes once that has changed. */
+/** Remembers the record that a dialog has opened with, and shows the conflict if the server refuses its etag. */
 function useGuard<T>(record: T | undefined) {
     const [seen, setSeen] = useState(record);
     const [conflict, setConflict] = useState<{ now: T | undefined }>();
@@ -154,24 +158,18 @@ function useGuard<T>(record: T | undefined) {
     const write = async (read: Read<T>, run: (base: T | undefined) => unknown, isSaved?: (now?: T) => boolean) => {
         const { accepted } = state;
         const base = accepted ? accepted.now : await state.opened.catch(read);
-        const isAsSeen = async () => {
-            const now = await read().catch((error: unknown) => {
-                if (hasCode(error, "NOT_FOUND")) return undefined;
-                if (hasCode(error, "PERMISSION_DENIED")) return base;
-                throw error;
-            });
-            if (!hasChanged(base, now)) return true;
-            if (isSaved?.(now)) return false;
-            setConflict({ now });
-            const fate = now === undefined ? "was deleted" : base === undefined ? "was created" : "has changed";
-            throw new Error(`nothing was done, because this ${fate} since you last saw it`);
-        };
-        // This also covers the few writes that take no condition, and tells a conflict before anything is sent.
-        if (!(await isAsSeen())) return;
+        // A request with an empty etag would have no condition.
+        if (lacksEtag(base)) throw new Error("nothing was done, because this needs all nodes to be upgraded first");
         try {
             await run(base);
         } catch (error) {
-            if (!hasCode(error, "ABORTED", "NOT_FOUND") || (await isAsSeen())) throw error;
+            if (!hasCode(error, "ABORTED", "NOT_FOUND")) throw error;
+            const now = await read().catch((failure: unknown) => (hasCode(failure, "NOT_FOUND") ? undefined : base));
+            if (!hasChanged(base, now)) throw error;
+            if (isSaved?.(now)) return;
+            setConflict({ now });
+            const fate = now === undefined ? "was deleted" : base === undefined ? "was created" : "has changed";
+            throw new Error(`nothing was done, because this ${fate} since you last saw it`, { cause: error });
         }
     };
     // This is no submit button, so that Enter in a field never overwrites.

@@ -32,14 +32,7 @@ impl Decoder<'_> {
     }
 
     fn decode_write_inside_commit(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let mut fields = Fields::of(body);
-        let write = match (fields.next().transpose()?, fields.next()) {
-            // Refuse a commit inside a commit before decoding it. Otherwise damaged bytes could nest commits deeply
-            // enough to overflow the stack.
-            (Some((number, value)), None) if number != FIELD => Some(self.operation(number, value.bytes()?)?),
-            _ => None,
-        };
-        write
+        Some(self.inner_operation(body)?)
             .filter(Commit::allows)
             .ok_or(Malformed("a write of a commit is not one operation that commits allow").into())
     }

@@ -13,6 +13,7 @@ fn queue() -> v1::Queue {
         delayed_count: 1,
         grouped_count: 5,
         size_bytes: 1_234,
+        etag: String::new(),
         settings: Some(v1::QueueSettings {
             state: Some(State::Paused.into()),
             lease: Some(duration_of_ms(30_000)),

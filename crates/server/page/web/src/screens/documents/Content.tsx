@@ -17,6 +17,8 @@ export interface Snapshot {
     text?: string;
     /** The version that stands in for a revision. */
     nearest?: DocumentVersion;
+    /** The revision of the document's last change, when the read began. */
+    revision?: bigint;
 }
 
 interface TreeRow {
@@ -63,14 +65,16 @@ export function useSnapshot(name: string, version?: bigint): Read<Snapshot> {
                 ? pages(raw.describePastDocument, { ...request, atRevision: at }, { signal })
                 : pages(raw.describeDocument, { ...request, version }, { signal });
         let json = "";
-        let nearest;
+        let nearest, revision;
         for await (const page of all) {
             json += page.json;
             if ("version" in page) nearest = page.version;
+            if ("document" in page) revision ??= page.document?.revision;
         }
         const roots: Tree = JSON.parse(json, exactInteger);
         const [first = "", ...others] = Object.values(roots);
-        return { json, roots, nearest, text: typeof first === "string" && others.length === 0 ? first : undefined };
+        const text = typeof first === "string" && others.length === 0 ? first : undefined;
+        return { json, roots, nearest, revision, text };
     };
     return useRead(["document", name, version, at], read, { live: at || version ? [] : ["documents"] });
 }

@@ -18,8 +18,8 @@ import {
     useRoomEvents,
 } from "../../data";
 import {
-    Action,
     Card,
+    Change,
     CopyButton,
     Failure,
     Icon,
@@ -207,16 +207,17 @@ function DocumentMenu({ path }: { path: string }) {
     };
     return (
         <Menu small variant="quiet" label="Document actions">
-            <Action
+            <Change
                 label="Rename…"
                 icon={Pencil}
                 scope={`sync=${path}`}
                 command={cli("room", "documents", "rename", operands(room, path, newPath))}
                 onOpen={() => setNewPath(path)}
-                run={() => raw.renameDocument({ name, newName: `${parent}/documents/${newPath}` })}
+                read={read}
+                run={({ etag }) => raw.renameDocument({ name, etag, newName: `${parent}/documents/${newPath}` })}
             >
                 <TextField required label="New path" value={newPath} onChange={setNewPath} />
-            </Action>
+            </Change>
             <Delete
                 label="Delete…"
                 kind={TrashKind.DOCUMENT}

@@ -1,5 +1,6 @@
 // The versions of a document, and their differences from its present content.
 
+import { ConditionFailed } from "conclave-client";
 import type { DocumentVersion } from "conclave-client/api";
 import { Bookmark, Clock, Plus, RotateCcw, Trash2 } from "lucide-react";
 import { useState } from "react";
@@ -97,6 +98,15 @@ function Comparison({
         scope: `sync=${path}`,
         command: cli("room", "documents", verb, operands(room, path, version)),
     });
+    // The comparison shows what the restore undoes, and follows each edit.
+    const ifRevision = present.data?.revision;
+    const restore = async () => {
+        await raw.restoreDocument({ name, ifRevision, target: { case: "version", value: version } }).catch((cause) => {
+            if (!(cause instanceof ConditionFailed)) throw cause;
+            throw new Error("nothing was done, because the document has changed meanwhile", { cause });
+        });
+        onClose();
+    };
     const footer = (
         <>
             <Action
@@ -113,7 +123,8 @@ function Comparison({
                 icon={RotateCcw}
                 {...shared("restore")}
                 done="Restored"
-                run={() => raw.restoreDocument({ name, target: { case: "version", value: version } }).then(onClose)}
+                disabled={!ifRevision}
+                run={restore}
             />
         </>
     );

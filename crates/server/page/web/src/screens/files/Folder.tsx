@@ -1,11 +1,12 @@
 // Moves and deletes all files below a folder. Each file must still be the one that the dialog has counted.
 
-import { pages } from "conclave-client";
+import { ConclaveError, pages } from "conclave-client";
 import { TrashKind, type WriteResult } from "conclave-client/api";
 import { FolderInput, Trash2 } from "lucide-react";
 import { type ReactNode, useState } from "react";
 
 import { cli, operands, plural, raw, setParams, useRead, useRoom } from "../../data";
+import { isEqual } from "../../data/changes";
 import { Change, Menu, TextField, describeError, toast } from "../../ui";
 import { type Entry, restore } from "../trash/calls";
 import { Fate, Undo } from "../trash/Delete";
@@ -28,13 +29,13 @@ export function FolderMenu({ folder, onGone }: { folder: string; onGone(): void 
     });
     const move = async (seen: Contents) => {
         if (target.startsWith(folder)) throw new Error("the new path must lie outside this folder");
-        await writeEach(parent, seen, "moved", (path, etag) => ({
+        await writeEach(parent, folder, seen, "moved", (path, etag) => ({
             kind: { case: "moveFile", value: { ...named(path, etag), newPath: target + path.slice(folder.length) } },
         }));
         setParams({ path: target, q: "" });
     };
     const remove = async (seen: Contents) => {
-        const done = await writeEach(parent, seen, "deleted", (path, etag) => ({
+        const done = await writeEach(parent, folder, seen, "deleted", (path, etag) => ({
             kind: { case: "deleteFile", value: named(path, etag) },
         }));
         const entries = done.flatMap(([path, { trashId }]): Entry[] =>
@@ -94,10 +95,14 @@ async function contentsOf(parent: string, prefix: string): Promise<Contents> {
 /** Returns each path with its result. A failure after the first commit says how far the work has come. */
 async function writeEach(
     parent: string,
+    folder: string,
     contents: Contents,
     verb: string,
     writeOf: (path: string, etag: string) => Write,
 ) {
+    // Each write has its file's etag. This also notices a new file, and keeps a large folder from being done by half.
+    if (!isEqual(contents, await contentsOf(parent, folder)))
+        throw new ConclaveError("the folder has changed", { code: "ABORTED" });
     const files = Object.entries(contents);
     const results: WriteResult[] = [];
     try {

@@ -21,6 +21,8 @@ export const PANEL_WIDTH = "420px";
 const ENDED = [JobState.COMPLETE, JobState.FAILED, JobState.CANCELLED];
 const MAX_NAMED_WAITS = 3;
 
+const stateOf = ({ state, etag }: Job) => ({ state: JobState[state], etag });
+
 interface Props {
     id: string;
     /** The signal that the forms propose. Default: that of the first open wait. */
@@ -48,9 +50,9 @@ export function JobPanel({ id, signal, onClose }: Props): ReactNode {
                     {...action}
                     disabled={isGone}
                     loses={`The result of ${id} is lost.${redriven}`}
-                    record={{ state: JobState[job.state] }}
-                    read={async () => ({ state: JobState[(await raw.getJob({ name })).job!.state] })}
-                    run={() => raw.deleteJob({ name }).then(onClose)}
+                    record={stateOf(job)}
+                    read={async () => stateOf((await raw.getJob({ name })).job!)}
+                    run={({ etag }) => raw.deleteJob({ name, etag }).then(onClose)}
                 />
             ) : (
                 <CancelJob id={id} />

@@ -117,7 +117,7 @@ function StreamPanel({ path, onClose }: { path: string; onClose(): void }) {
                     {...action("delete")}
                     loses={`The data of ${path} is lost.`}
                     read={async () => (await raw.readStream({ name })).stream}
-                    run={() => raw.deleteStream({ name }).then(onClose)}
+                    run={({ etag }) => raw.deleteStream({ name, etag }).then(onClose)}
                 />
             </Menu>
             <Button icon={Download} onClick={() => write.run(save)}>

@@ -8,7 +8,7 @@ import { navigate, paths, plural, raw, shortName, useRoom } from "../../data";
 import { Action, Change, Menu } from "../../ui";
 import { queueCommand } from "./commands";
 import { SendAction } from "./SendAction";
-import { SettingsAction, readSettings } from "./SettingsAction";
+import { SettingsAction, storedSettings } from "./SettingsAction";
 
 const PURGE_BATCH = 1000;
 
@@ -21,25 +21,26 @@ export function QueueActions({ queue }: { queue: Queue }) {
     const isFilled = queue.size > queue.leasedCount;
     const command = (verb: string) => queueCommand(verb, [room, name]);
     const [maySend, mayReceive] = [`queues.send=${name}`, `queues.receive=${name}`];
-    const stored = { record: queue.settings, read: () => readSettings(queue.name) };
+    const stored = storedSettings(queue);
     const setState = (verb: string, state: State) => ({
         ...stored,
         scope: maySend,
         command: command(verb),
-        run: () => raw.updateQueue({ name: queue.name, settings: { state } }),
+        run: ({ etag }: { etag: string }) => raw.updateQueue({ name: queue.name, etag, settings: { state } }),
     });
     // Stops at the number that the person has confirmed, even if a sender keeps the queue filled.
-    const purge = async () => {
+    const purge = async (etag?: string) => {
         for (let left = waiting; left > 0;) {
-            const { purgedCount } = await raw.purgeItems({ parent: queue.name, maxItems: Math.min(left, PURGE_BATCH) });
+            const maxItems = Math.min(left, PURGE_BATCH);
+            const { purgedCount } = await raw.purgeItems({ parent: queue.name, maxItems, etag });
             left = purgedCount > 0n ? left - Number(purgedCount) : 0;
         }
     };
-    const remove = async () => {
+    const remove = async ({ etag }: { etag: string }) => {
         if (queue.leasedCount > 0n)
             throw new Error("Consumers still hold items. Pause the queue, and wait for their leases to end.");
-        await purge();
-        await raw.deleteQueue({ name: queue.name });
+        await purge(etag);
+        await raw.deleteQueue({ name: queue.name, etag });
         navigate(paths.room(room, "queues"));
     };
     return (
@@ -72,7 +73,7 @@ export function QueueActions({ queue }: { queue: Queue }) {
                     scope={mayReceive}
                     command={command("purge")}
                     onOpen={count}
-                    run={purge}
+                    run={() => purge()}
                     done="Purged"
                     loses={`${plural(waiting, "waiting item")} will be lost. Leased items and dead letters stay.`}
                 />

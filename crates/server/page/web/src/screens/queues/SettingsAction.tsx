@@ -26,10 +26,13 @@ const OVERFLOWS = [
 ];
 
 type Draft = Record<(typeof NUMBERS)[number]["field"] | "name" | "overflow" | "deadLetterQueue", string>;
-type QueueChanges = Changes<QueueSettings | undefined, Draft>;
+type Stored = Pick<Queue, "settings" | "etag">;
+type QueueChanges = Changes<Stored | undefined, Draft>;
 
-export async function readSettings(name: string): Promise<QueueSettings | undefined> {
-    return (await raw.getQueue({ name })).queue?.settings;
+/** Returns the properties of a `Change` or `Edit` for a queue, whose counts are no part of a conflict. */
+export function storedSettings(queue: Queue) {
+    const only = ({ settings, etag }: Queue): Stored => ({ settings, etag });
+    return { record: only(queue), read: async () => only((await raw.getQueue({ name: queue.name })).queue!) };
 }
 
 function draftOf(name: string, settings: QueueSettings | undefined): Draft {
@@ -45,9 +48,10 @@ function draftOf(name: string, settings: QueueSettings | undefined): Draft {
 export function SettingsAction({ queue }: { queue?: Queue }) {
     const { room, parent } = useRoom();
     const name = queue ? shortName(queue.name) : "";
+    const stored = queue && storedSettings(queue);
     const save = async (changes: QueueChanges) => {
         const request = { name: `${parent}/queues/${changes.draft.name}`, settings: convert(changes).settings };
-        await (queue ? raw.updateQueue : raw.createQueue)(request);
+        await (changes.seen ? raw.updateQueue({ ...request, etag: changes.seen.etag }) : raw.createQueue(request));
         if (!queue) navigate(paths.queue(room, changes.draft.name));
     };
     const command = (changes: QueueChanges) => {
@@ -62,9 +66,9 @@ export function SettingsAction({ queue }: { queue?: Queue }) {
             {...look}
             wide
             scope={queue ? `queues.send=${name}` : "queues.send"}
-            record={queue?.settings}
-            read={queue && (() => readSettings(queue.name))}
-            draftOf={(settings) => draftOf(name, settings)}
+            record={stored?.record}
+            read={stored?.read}
+            draftOf={(seen) => draftOf(name, seen?.settings)}
             save={save}
             command={command}
         >

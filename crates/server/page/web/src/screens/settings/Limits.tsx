@@ -30,6 +30,10 @@ const MESSAGES = { maxMessages: "Messages", maxMessageBytes: "Size" };
 const AGES_IN_SECONDS = [1, 24, 168, 720, 8760].map((hours) => String(hours * 3600));
 const EDIT = { label: "Edit", icon: Pencil, small: true, scope: "rooms.write", done: "Limits saved" };
 
+function storedLimits<Limits>({ limits, limitsEtag }: { limits?: Limits; limitsEtag: string }) {
+    return { limits, etag: limitsEtag };
+}
+
 export function StateLimits() {
     const { room, parent } = useRoom();
     const read = useCall("describeState", { parent }, can("state.read") ? { ...POLLED, live: ["state"] } : {});
@@ -37,11 +41,13 @@ export function StateLimits() {
         <Edit
             {...EDIT}
             title="Limits of state"
-            record={read.data.limits}
-            read={async () => (await raw.describeState({ parent })).limits}
-            draftOf={(limits) => limitTexts(STATE, limits)}
+            record={storedLimits(read.data)}
+            read={async () => storedLimits(await raw.describeState({ parent }))}
+            draftOf={({ limits }) => limitTexts(STATE, limits)}
             command={(changes) => cli("room", "state", "limits", room, limitFlags(STATE, changes))}
-            save={(changes) => raw.updateStateLimits({ parent, limits: changedLimits(STATE, changes) })}
+            save={(changes) =>
+                raw.updateStateLimits({ parent, etag: changes.seen.etag, limits: changedLimits(STATE, changes) })
+            }
         >
             {(form) => (
                 <>
@@ -75,11 +81,13 @@ export function FileLimits() {
         <Edit
             {...EDIT}
             title="Limits of files"
-            record={read.data.limits}
-            read={async () => (await raw.describeFiles({ parent })).limits}
-            draftOf={(limits) => limitTexts(FILES, limits)}
+            record={storedLimits(read.data)}
+            read={async () => storedLimits(await raw.describeFiles({ parent }))}
+            draftOf={({ limits }) => limitTexts(FILES, limits)}
             command={(changes) => cli("room", "files", "limits", room, limitFlags(FILES, changes))}
-            save={(changes) => raw.updateFileLimits({ parent, limits: changedLimits(FILES, changes) })}
+            save={(changes) =>
+                raw.updateFileLimits({ parent, etag: changes.seen.etag, limits: changedLimits(FILES, changes) })
+            }
         >
             {(form) => limitFields(FILES, form)}
         </Edit>

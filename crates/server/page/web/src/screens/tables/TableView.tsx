@@ -18,7 +18,7 @@ import {
     useRead,
     useRoom,
 } from "../../data";
-import { Action, Badge, Button, Card, type Column, Table, Tabs } from "../../ui";
+import { Badge, Button, Card, Change, type Column, Table, Tabs } from "../../ui";
 import { Delete } from "../trash/Delete";
 import { PagedGrid } from "./Grid";
 import { FROM_TABLES, quoted, readTable } from "./results";
@@ -61,6 +61,7 @@ export function TableView({ table }: { table: string }) {
         { id: "versions", label: "Versions" },
     ];
     const scope = `tables=${table}`;
+    const readNewest = async () => (await raw.getTable({ name })).table;
     const drop = (
         <Delete
             small
@@ -70,7 +71,7 @@ export function TableView({ table }: { table: string }) {
             content="with all its rows and versions"
             confirmName={table}
             command={(flag) => cli("room", "table", "drop", flag, operands(room, table))}
-            read={async () => (await raw.getTable({ name })).table}
+            read={readNewest}
             remove={(purge, { etag }) => raw.deleteTable({ name, etag, purge })}
             onDeleted={() => setParams({ table: "", version: "" })}
         />
@@ -81,16 +82,18 @@ export function TableView({ table }: { table: string }) {
                 <b>Version {formatNumber(version)}</b> <span className="muted">Restoring it adds a new version.</span>
             </span>
             <Button onClick={() => choose("")}>Show newest</Button>
-            <Action
-                direct
+            <Change
                 variant="primary"
-                label="Restore"
+                label="Restore…"
                 icon={RotateCcw}
                 scope={scope}
                 done="Restored"
                 command={cli("room", "table", "restore", operands(room, table, version))}
-                run={() => raw.restoreTable({ name, version }).then(() => choose(""))}
-            />
+                read={readNewest}
+                run={({ etag }) => raw.restoreTable({ name, version, etag }).then(() => choose(""))}
+            >
+                The table gets the rows and columns of version {formatNumber(version)}. Its newest version is kept.
+            </Change>
         </>
     );
     const segments = table.split("/");

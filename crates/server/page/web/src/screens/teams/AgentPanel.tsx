@@ -13,24 +13,22 @@ import { useTeam } from "./openTeam";
 export function AgentPanel({ agent }: { agent: TeamAgent }) {
     const { api, name: team, view, now, isOwner, isPerson } = useTeam();
     const { name, role, status, task, doing } = agent;
-    const { data } = useRead(["team-agent", team, name, view.revisionOf("prompts")], () => api.agent(name), {
-        enabled: isPerson,
-        keep: true,
-    });
     const read = async () => {
-        const { role, launch_prompt = "" } = await api.agent(name);
-        return { role, launch_prompt };
+        const { role, launch_prompt = "", etag } = await api.agent(name);
+        return { role, launch_prompt, etag };
     };
-    const stored = { record: { role, launch_prompt: data?.launch_prompt ?? "" }, read, disabled: !data };
+    const key = ["team-agent", team, name, role, view.revisionOf("prompts")];
+    const { data } = useRead(key, read, { enabled: isPerson, keep: true });
+    const stored = { record: data ?? { role, launch_prompt: "", etag: "" }, read, disabled: !data };
     const footer = isOwner && (
         <>
             <Edit
                 label="Edit agent"
                 icon={Pencil}
                 {...stored}
-                draftOf={(agent) => agent}
+                draftOf={({ role, launch_prompt }) => ({ role, launch_prompt })}
                 command={(changes) => meshRequest("PATCH", [team, "agents", name], editedFields(changes))}
-                save={(changes) => api.editAgent(name, editedFields(changes))}
+                save={(changes) => api.editAgent(name, editedFields(changes), { ifEtag: changes.seen.etag })}
             >
                 {({ bind }) => (
                     <>
@@ -50,7 +48,7 @@ export function AgentPanel({ agent }: { agent: TeamAgent }) {
                 icon={Trash2}
                 loses={`The notes, unread messages, invites and guests of ${name} are lost. Its tasks are offered to the others.`}
                 command={mesh("remove-agent", [team, name], { yes: true })}
-                run={() => api.removeAgent(name)}
+                run={({ etag }) => api.removeAgent(name, { ifEtag: etag })}
             />
         </>
     );

@@ -33,7 +33,7 @@ export function Held(): ReactNode {
 export function HoldLimit(): ReactNode {
     const { api, name, view, isOwner } = useTeam();
     // The count of replies changes all the time, and is no setting.
-    const readLimit = async () => ({ limit: (await api.hold()).limit });
+    const readLimit = () => api.hold().then(({ limit, etag }) => ({ limit, etag }));
     const read = useRead(["team-hold", name, view.revisionOf("hold")], readLimit, { keep: true, everyMs: 10_000 });
     const edit = isOwner && read.data && (
         <Edit
@@ -44,7 +44,7 @@ export function HoldLimit(): ReactNode {
             read={readLimit}
             draftOf={({ limit }) => ({ limit: String(limit) })}
             command={({ draft }) => mesh("hold", [name], { limit: draft.limit })}
-            save={({ draft }) => api.setHoldLimit(Number(draft.limit))}
+            save={({ seen, draft }) => api.setHoldLimit(Number(draft.limit), { ifEtag: seen.etag })}
         >
             {({ bind }) => (
                 <TextField

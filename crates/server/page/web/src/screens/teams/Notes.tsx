@@ -4,6 +4,7 @@ import { Brain, NotebookPen, Pencil, Plus, Trash2 } from "lucide-react";
 
 import { bytesOf, formatBytes, useParam, useRead } from "../../data";
 import {
+    ABSENT,
     Ago,
     Card,
     Change,
@@ -30,6 +31,7 @@ import { useTeam } from "./openTeam";
 interface Note {
     key: string;
     value?: string;
+    etag?: string;
     version?: number;
     by?: string;
     time?: string;
@@ -45,8 +47,8 @@ interface Shelf {
     /** Changes with every write. */
     revision: number;
     read(key: string): Promise<Omit<Note, "key"> | undefined>;
-    write(key: string, value: string, ifVersion: number): Promise<unknown>;
-    delete(key: string): Promise<void>;
+    write(key: string, value: string, ifEtag: string): Promise<unknown>;
+    delete(key: string, ifEtag: string): Promise<void>;
 }
 
 const KEY: Column<Note> = { title: "Key", className: "mono", cell: ({ key }) => key };
@@ -71,8 +73,8 @@ export function Scratchpad() {
         words: [name],
         revision: view.revisionOf("pad"),
         read: (key) => api.padEntry(key),
-        write: (key, value, ifVersion) => api.setPadEntry(key, value, { ifVersion }),
-        delete: (key) => api.deletePadEntry(key),
+        write: (key, value, ifEtag) => api.setPadEntry(key, value, { ifEtag }),
+        delete: (key, ifEtag) => api.deletePadEntry(key, { ifEtag }),
     };
     const read = useRead(["team-pad", name, shelf.revision], () => api.padKeys(), { keep: true });
     const empty = (
@@ -125,9 +127,9 @@ export function Memory() {
         verb: "memory",
         words: [name, agent],
         revision: view.revisionOf("memory"),
-        read: async (key) => ({ value: await api.note(agent, key) }),
-        write: (key, value) => api.setNote(agent, key, value),
-        delete: (key) => api.deleteNote(agent, key),
+        read: (key) => api.noteEntry(agent, key),
+        write: (key, value, ifEtag) => api.setNote(agent, key, value, { ifEtag }),
+        delete: (key, ifEtag) => api.deleteNote(agent, key, { ifEtag }),
     };
     const read = useRead(["team-notes", name, agent, shelf.revision], () => api.notes(agent), {
         keep: true,
@@ -186,7 +188,7 @@ function NotePanel({ name: key, shelf, onClose }: { name: string; shelf: Shelf; 
                 icon={Trash2}
                 loses={`The text of ${key} is lost.`}
                 command={mesh(verb, [...words, key], { delete: true })}
-                run={() => shelf.delete(key).then(onClose)}
+                run={({ etag }) => shelf.delete(key, etag).then(onClose)}
             />
         </>
     );
@@ -217,8 +219,8 @@ function NotePanel({ name: key, shelf, onClose }: { name: string; shelf: Shelf; 
 }
 
 /** Returns `undefined` for a key without a text. */
-function textOf({ value, version }: Omit<Note, "key"> = {}) {
-    return value === undefined ? undefined : { value, version };
+function textOf({ value, version, etag = "" }: Omit<Note, "key"> = {}) {
+    return value === undefined ? undefined : { value, version, etag };
 }
 
 /** Adds a text, or edits `current`. */
@@ -233,7 +235,7 @@ function Write({ shelf, current }: { shelf: Shelf; current?: Note }) {
             draftOf={(text) => ({ key: current?.key ?? "", value: text?.value ?? "" })}
             read={async ({ key }) => textOf(await shelf.read(key))}
             command={({ draft }) => mesh(shelf.verb, [...shelf.words, draft.key, draft.value])}
-            save={({ seen, draft }) => shelf.write(draft.key, draft.value, seen?.version ?? 0)}
+            save={({ seen, draft }) => shelf.write(draft.key, draft.value, seen?.etag ?? ABSENT)}
         >
             {({ draft, bind, conflict }) => (
                 <>

@@ -5,12 +5,12 @@ import { type ReactNode, useState } from "react";
 
 import { type Read, can, formatAgo, navigate, paths, usePins, useRead } from "../../data";
 import {
+    ABSENT,
     Action,
     Ago,
     Badge,
     Banner,
     Card,
-    Change,
     Code,
     Columns,
     Icon,
@@ -164,7 +164,7 @@ function Accounts() {
             run={() => {
                 if (view.people.some((person) => plainName(person.name) === plainName(name)))
                     throw new Error(`${name} is in the team already`);
-                return api.addPerson(name, role);
+                return api.addPerson(name, role, { ifEtag: ABSENT });
             }}
         >
             <TextField
@@ -217,14 +217,9 @@ function DeleteTeam() {
         if (isPinned("team", name)) toggle("team", name);
         navigate(paths.project("teams"));
     };
-    // A team has no revision. Its tasks show whether others have worked in it meanwhile.
-    const read = async () => {
-        const tasks = await api.tasks("all");
-        return Object.fromEntries(tasks.map(({ id, state, title, detail }) => [id, { state, title, detail }]));
-    };
+    // As for a room, the work inside is no conflict: it goes to the trash too.
     return (
-        <Change
-            read={read}
+        <Action
             label="Delete team"
             confirmName={name}
             loses="The team’s room moves to the trash, with all agents, messages, tasks, notes, files and documents. They are lost if the project has turned its trash off."

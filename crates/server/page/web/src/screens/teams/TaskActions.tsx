@@ -4,7 +4,7 @@ import type { TaskChange, TaskFields, TaskState, TeamTask } from "conclave-clien
 import { Pencil, Plus } from "lucide-react";
 import { useState } from "react";
 
-import { formatDateTime, setParams } from "../../data";
+import { formatDateTime, setParams, useRead } from "../../data";
 import {
     Action,
     ActionDialog,
@@ -42,8 +42,13 @@ export function targetsOf({ state }: TeamTask): TaskState[] {
         : [state === "open" ? "claimed" : "open", "done", "failed"];
 }
 
-function settingsOf({ title, detail, priority, waits_for }: TeamTask) {
+function settingsOf({ title, detail, priority, waits_for }: TaskFields) {
     return { title, detail: detail ?? "", priority: priority ?? 0, waits_for: waits_for ?? [] };
+}
+
+/** Returns what the task's etag covers. */
+function storedOf(task: TeamTask) {
+    return { ...settingsOf(task), state: task.state, assignee: task.assignee, holder: task.holder };
 }
 
 function flagsOf({ waits_for, ...flags }: Partial<TaskFields>) {
@@ -55,18 +60,21 @@ export function TaskPanel({ task }: { task: TeamTask }) {
     const [target, setTarget] = useState<TaskState>();
     const { id, state, title, detail, priority, report } = task;
     const member = (name?: string) => name && <Member name={name} />;
-    const edit = canWrite && (state === "open" || state === "claimed") && (
+    const isEditable = canWrite && (state === "open" || state === "claimed");
+    const read = () => api.task(id).then((found) => ({ ...storedOf(found), etag: found.etag }));
+    const { data } = useRead(["team-task", name, id, storedOf(task)], read, { enabled: isEditable, keep: true });
+    const edit = isEditable && data && (
         <Edit
             iconOnly
             small
             variant="quiet"
             label="Edit task"
             icon={Pencil}
-            record={settingsOf(task)}
-            read={async () => settingsOf(await api.task(id))}
-            draftOf={(fields): TaskFields => fields}
+            record={data}
+            read={read}
+            draftOf={(fields): TaskFields => settingsOf(fields)}
             command={(changes) => mesh("task edit", [name, id], flagsOf(editedFields(changes)))}
-            save={(changes) => api.editTask(id, editedFields(changes))}
+            save={(changes) => api.editTask(id, editedFields(changes), { ifEtag: changes.seen.etag })}
         >
             {({ bind }) => <TaskForm bind={bind} />}
         </Edit>
@@ -121,11 +129,13 @@ export function MoveDialog({ task, to, onClose }: { task: TeamTask; to: TaskStat
     const [report, setReport] = useState("");
     const { label, verb, state } = MOVES[to];
     const [seen] = useState(task);
+    // The board's tasks have no etag. The one that is read here holds only for the state and holder that were seen.
     const move = async () => {
         const now = await api.task(task.id);
         if (now.holder !== seen.holder || now.state !== seen.state)
             throw new Error("nothing was done, because the task has changed its state or its holder meanwhile");
-        await api.editTask(task.id, state ? { state, report: report || undefined } : { assignee });
+        const change = state ? { state, report: report || undefined } : { assignee };
+        await api.editTask(task.id, change, { ifEtag: now.etag });
     };
     return (
         <ActionDialog
