@@ -162,6 +162,7 @@ test("every deletion and other change of a record shows a conflict", () =>
         async (action) => {
             await openDialog(action);
             await fillRequired();
+            if (action.label.startsWith("Move")) await field(dialog(page), "New path").fill("elsewhere");
             await expectConflict();
         },
     ));

@@ -164,7 +164,9 @@ mod tests {
             Etag::of_document(DocumentNumber(1), Timestamp(2)),
         ];
         assert_eq!(etags.map(|etag| Etag::parse(&etag.to_string())), etags);
-        assert_eq!(etags.map(|etag| etag.to_string()), ["GOLD"; 6]);
+        let stable =
+            "e501df485e926bd2 ced2e0edc2141b21 62da9d61b1eca81f ef7c7c7983de9258 c44bdff4074eecdb 08130b77ddef5807";
+        assert_eq!(etags.map(|etag| etag.to_string()).join(" "), stable);
     }
 
     #[test]
