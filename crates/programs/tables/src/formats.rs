@@ -3,6 +3,7 @@
 //! A file is read right, or the error names the line and the option that settles it. See `docs/table-files.md`.
 
 mod delimited;
+pub mod intervals;
 mod ipc;
 mod json;
 mod options;

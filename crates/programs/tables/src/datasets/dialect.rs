@@ -1,6 +1,7 @@
 //! Makes DataFusion's SQL give the results of PostgreSQL and DuckDB, or an error. `docs/tables.md` lists what differs.
 //!
-//! A statement is changed twice: its syntax before it is planned, and then its plan, which knows the types.
+//! A statement is changed twice: its syntax before it is planned, and then its plan, which knows the types. Intervals
+//! are mended a third time, once DataFusion has added its casts.
 
 mod bags;
 mod ignored;
@@ -12,6 +13,7 @@ mod spans;
 mod storing;
 mod sums;
 mod times;
+mod wildcards;
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -24,12 +26,15 @@ use datafusion::error::Result;
 use datafusion::execution::context::{SessionContext, SessionState};
 use datafusion::logical_expr::registry::FunctionRegistry;
 use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{ColumnarValue, Expr, ExprSchemable, LogicalPlan, Volatility, create_udf};
+use datafusion::logical_expr::{ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarUDF, Volatility, create_udf};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{self, Visit, VisitMut};
+pub use spans::rewrite_coerced;
 
 pub fn register(context: &mut SessionContext) -> Result<()> {
     numbers::register(context);
+    context.add_analyzer_rule(Arc::new(spans::AfterCoercion));
+    context.register_expr_planner(Arc::new(wildcards::Replacements))?;
     context.register_expr_planner(Arc::new(spans::DateArithmetic))
 }
 
@@ -43,6 +48,7 @@ pub fn plan(
     if let Some(standard) = standard(&mut statement) {
         prepare(standard)?;
         joins::rewrite(state, standard)?;
+        wildcards::rewrite(standard)?;
         stores = storing::prepare(standard);
     }
     let plan = bind(plan_unchanged(state, statement)?)?;
@@ -89,6 +95,10 @@ fn prepare(sql: &mut (impl Visit + VisitMut)) -> Result<()> {
             ast::Expr::BinaryOp { op: ast::BinaryOperator::BitwiseXor, .. } => {
                 ControlFlow::Break(plan_err!("^ has two meanings; write power(a, b), or (a XOR b) for bits"))
             }
+            ast::Expr::Interval(interval) => match spans::check_constant(interval) {
+                Ok(()) => ControlFlow::Continue(()),
+                refusal => ControlFlow::Break(refusal),
+            },
             _ => ControlFlow::Continue(()),
         }
     });
@@ -106,6 +116,12 @@ fn rewrite(expression: Expr, schema: &DFSchema) -> Result<Expr> {
                 return plan_err!("a text is no list; write [a, b], or use string_to_array");
             }
             *cast.expr = numbers::for_column(std::mem::take(&mut cast.expr), schema, cast.field.data_type());
+        } else if let Expr::InSubquery(test) = &mut part
+            && !test.subquery.outer_ref_columns.is_empty()
+            && test.subquery.subquery.schema().fields().len() == 1
+        {
+            // DataFusion would drop a condition of the subquery that repeats the test, although it also excludes nulls.
+            *test.expr = names::disguise(std::mem::take(&mut test.expr));
         }
         Ok(Transformed::yes(integers::checked(spans::rewrite(part, schema)?, schema)))
     });
@@ -143,10 +159,19 @@ fn apply(
     function: impl Fn(&ArrayRef) -> Result<ArrayRef> + Send + Sync + 'static,
 ) -> Expr {
     let argument = datafusion::logical_expr::cast(argument, from.clone());
+    define(name, (from, to), function).call(vec![argument])
+}
+
+/// Returns a function of one argument. The optimizer takes no two results for the same function.
+fn define(
+    name: &str,
+    (from, to): (DataType, DataType),
+    function: impl Fn(&ArrayRef) -> Result<ArrayRef> + Send + Sync + 'static,
+) -> ScalarUDF {
     let invoke = move |arguments: &[ColumnarValue]| {
         Ok(ColumnarValue::Array(function(&ColumnarValue::values_to_arrays(arguments)?[0])?))
     };
-    create_udf(name, vec![from], to, Volatility::Immutable, Arc::new(invoke)).call(vec![argument])
+    create_udf(name, vec![from], to, Volatility::Immutable, Arc::new(invoke))
 }
 
 /// Returns the syntax of a call.

@@ -58,7 +58,8 @@ impl Expression {
                 .with_config_options(state.config_options().clone())
                 .build(),
         );
-        Expression::compile(table, simplifier.simplify(simplifier.coerce(logical, &schema)?)?)
+        let logical = dialect::rewrite_coerced(simplifier.coerce(logical, &schema)?, &schema)?;
+        Expression::compile(table, simplifier.simplify(logical)?)
     }
 
     /// Reads an assignment, whose value gets the type of `target`.

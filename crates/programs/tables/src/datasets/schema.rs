@@ -13,7 +13,7 @@ use arrow_schema::{ArrowError, DataType, Field, FieldRef, Schema, TimeUnit};
 use conclave_proto::v1::{ErrorReason, TableColumn};
 
 use super::{data, values};
-use crate::formats::shapes;
+use crate::formats::{intervals, shapes};
 use crate::{Error, Result};
 
 /// The column under which SQL's UPDATE and DELETE see the ids of rows.
@@ -172,6 +172,9 @@ pub fn convert(array: &ArrayRef, field: &Field) -> Result<ArrayRef> {
         // Arrow would show the binary fraction's error in a decimal with many places.
         let texts = array.as_primitive::<Float64Type>().iter().map(|number| Some(number?.to_string()));
         return convert(&(Arc::new(StringArray::from_iter(texts)) as ArrayRef), field);
+    }
+    if intervals::holds_intervals(to) && intervals::holds_texts(from) {
+        intervals::check_all(array).map_err(|problem| bad_column(field, format!("has the type {to}: {problem}")))?;
     }
     let converted = cast(array, to).map_err(|error| bad_column(field, format!("has the type {to}: {error}")))?;
     if (innermost(from).is_floating() || innermost(from).is_decimal())

@@ -18,13 +18,13 @@ use arrow_cast::{CastOptions, cast_with_options};
 use arrow_json::ReaderBuilder;
 use arrow_schema::{DataType, Field, Schema};
 use conclave_proto::v1::{ImportReport, ImportedColumn};
-pub use export::write;
+pub use export::{without_guard, write};
 pub use numbers::has_two_meanings;
 use sheet::{Row, Sheet};
 use types::Column;
 
 use super::options::Options;
-use super::{BATCH_ROWS, Decoded, json, loses_time, time_example};
+use super::{BATCH_ROWS, Decoded, intervals, json, loses_time, time_example};
 use crate::Result;
 
 pub fn read(text: String, options: &Options, table: &Schema, report: &mut ImportReport) -> Result<Decoded> {
@@ -53,8 +53,8 @@ fn array(sheet: &Sheet, column: &Column, rows: &[Row]) -> Result<ArrayRef> {
     convert(column, &cells).ok_or_else(|| {
         let bad = cells.chunks(1).position(|cell| convert(column, cell).is_none()).unwrap_or_default();
         let (name, data_type) = (column.field.name(), column.field.data_type());
-        let remedy =
-            time_example(data_type).map_or("correct or empty it".into(), |time| format!("write it like {time}"));
+        let example = time_example(data_type).or(intervals::holds_intervals(data_type).then_some("1 month 15 days"));
+        let remedy = example.map_or("correct or empty it".into(), |time| format!("write it like {time}"));
         let cell = cells[bad].unwrap_or_default();
         sheet.error(&rows[bad], format!("has `{cell:.80}` in the column {name:?}, which is no {data_type}; {remedy}"))
     })
@@ -74,8 +74,11 @@ fn convert(column: &Column, cells: &[Option<&str>]) -> Option<ArrayRef> {
             "" if cell.is_none() || !data_type.is_string() => None,
             cell if is_typed && numbers::is_missing(cell) => None,
             cell if loses_time(data_type, cell) => return None,
+            cell if intervals::holds_intervals(data_type) && intervals::check(without_guard(cell)).is_err() => {
+                return None;
+            }
             cell if data_type.is_numeric() => Some(numbers::for_column(cell, column.decimal, column.unit, data_type)?),
-            cell => Some(export::without_guard(cell).to_owned()),
+            cell => Some(without_guard(cell).to_owned()),
         });
     }
     cast_with_options(&StringArray::from(texts), data_type, &CastOptions { safe: false, ..Default::default() }).ok()

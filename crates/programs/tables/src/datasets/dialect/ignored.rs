@@ -4,7 +4,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use datafusion::common::plan_err;
 use datafusion::error::Result;
-use datafusion::sql::sqlparser::ast::{Select, SelectFlavor, SelectItem, TableFactor, Visit, Visitor};
+use datafusion::sql::sqlparser::ast::{Select, SelectFlavor, TableFactor, Visit, Visitor};
 
 struct Search;
 
@@ -16,15 +16,8 @@ impl Visitor for Search {
     type Break = &'static str;
 
     fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<&'static str> {
-        let has_pattern = |item: &SelectItem| match item {
-            SelectItem::Wildcard(options) | SelectItem::QualifiedWildcard(_, options) => options.opt_ilike.is_some(),
-            _ => false,
-        };
         if select.flavor == SelectFlavor::FromFirstNoSelect {
             return Break("a query needs its columns; write SELECT * before FROM");
-        }
-        if select.projection.iter().any(has_pattern) {
-            return Break("* takes no pattern; name the columns, or use EXCLUDE");
         }
         Continue(())
     }

@@ -17,7 +17,8 @@ use datafusion::sql::sqlparser::ast::{
 };
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::Parser;
-use scope::{Kept, Scope, normalized};
+pub use scope::normalized;
+use scope::{Kept, Scope};
 
 type Flow = ControlFlow<DataFusionError>;
 

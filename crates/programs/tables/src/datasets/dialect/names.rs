@@ -34,6 +34,12 @@ pub fn rewrite_expressions(node: LogicalPlan, rewrite: impl Fn(Expr) -> Result<E
     Ok(rewritten?.data)
 }
 
+/// Returns the same value in a form that the optimizer takes for another.
+pub fn disguise(value: Expr) -> Expr {
+    let name = format!("same({})", value.schema_name());
+    ScalarUDF::from(Named(name)).call(vec![value])
+}
+
 impl ScalarUDFImpl for Named {
     fn name(&self) -> &str {
         "named"

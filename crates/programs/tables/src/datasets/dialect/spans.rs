@@ -3,28 +3,52 @@
 //! Arrow compares the months, the days and the nanoseconds of an interval one after the other. That order is right
 //! once a span is *even*: without months, and with less than a day in its nanoseconds.
 
-use std::sync::Arc;
+mod groups;
+mod texts;
+
+use std::sync::{Arc, LazyLock};
 
 use arrow_array::ArrayRef;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType};
 use arrow_schema::{ArrowError, DataType, IntervalUnit, TimeUnit};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, ScalarValue, plan_err};
+use datafusion::config::ConfigOptions;
 use datafusion::error::Result;
 use datafusion::functions_aggregate::first_last::first_value_udaf;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
-use datafusion::logical_expr::{Expr, LogicalPlan, Operator, SortExpr, Subquery, cast};
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Expr, LogicalPlan, Operator, ScalarUDF, SortExpr, Subquery, cast};
+use datafusion::optimizer::AnalyzerRule;
 use datafusion::sql::sqlparser::ast::BinaryOperator;
+pub use texts::check_constant;
 
-use super::{apply, type_of};
+use super::{apply, define, names, type_of};
 
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 const DAY_NANOS: i128 = 86_400_000_000_000;
 const MONTH_DAYS: i128 = 30;
 
+/// Makes intervals even. Windows and `DISTINCT ON` need keys that are written alike to stay equal, so all share it.
+static EVEN: LazyLock<ScalarUDF> = LazyLock::new(|| {
+    define("even", (INTERVAL, INTERVAL), |spans: &ArrayRef| {
+        let even = |span: IntervalMonthDayNano| {
+            let days = i128::from(span.months) * MONTH_DAYS + i128::from(span.days);
+            even(days * DAY_NANOS + i128::from(span.nanoseconds))
+        };
+        let spans = spans.as_primitive::<IntervalMonthDayNanoType>();
+        Ok(Arc::new(spans.try_unary::<_, IntervalMonthDayNanoType, _>(even)?))
+    })
+});
+
 /// Makes the sum of a date and a span a timestamp, unless the span is a constant number of days or months.
 #[derive(Debug)]
 pub struct DateArithmetic;
+
+/// Mends groups and casts, which are known only once the sides of each operation have a common type.
+#[derive(Debug)]
+pub struct AfterCoercion;
 
 pub fn compare(sides: &mut [&mut Expr], schema: &DFSchema) {
     let types = Vec::from_iter(sides.iter().map(|side| type_of(side, schema)));
@@ -38,8 +62,8 @@ pub fn compare(sides: &mut [&mut Expr], schema: &DFSchema) {
 
 /// Mends the other expressions that order spans, and refuses those that cannot be mended.
 pub fn rewrite(mut part: Expr, schema: &DFSchema) -> Result<Expr> {
-    let is_uneven = |value: &Expr| is_interval(&type_of(value, schema));
-    let has_uneven = |rows: &Subquery| rows.subquery.schema().fields().iter().any(|own| is_interval(own.data_type()));
+    let is_uneven = |value: &Expr| is_uneven(value, schema);
+    let has_uneven = |rows: &Subquery| has_interval(rows.subquery.schema());
     match &mut part {
         Expr::ScalarFunction(call)
             if ["greatest", "least", "nullif"].contains(&call.name()) && call.args.iter().any(is_uneven) =>
@@ -52,6 +76,7 @@ pub fn rewrite(mut part: Expr, schema: &DFSchema) -> Result<Expr> {
                 call.args.iter_mut().filter(|value| matches!(type_of(value, schema), DataType::Duration(_)));
             durations.for_each(|duration| make_even(duration, schema));
         }
+        Expr::ScalarFunction(call) => texts::check_step(call)?,
         Expr::AggregateFunction(call) => {
             if let ("min" | "max", [value]) = (call.func.name(), &call.params.args[..])
                 && is_uneven(value)
@@ -63,6 +88,7 @@ pub fn rewrite(mut part: Expr, schema: &DFSchema) -> Result<Expr> {
             order(&mut call.params.order_by, schema);
         }
         Expr::WindowFunction(call) => {
+            texts::check_frame(&call.params, schema)?;
             if ["min", "max"].contains(&call.fun.name()) && call.params.args.iter().any(is_uneven) {
                 call.params.args.iter_mut().for_each(|argument| make_even(argument, schema));
             }
@@ -88,6 +114,31 @@ pub fn rewrite_sort(mut node: LogicalPlan) -> LogicalPlan {
         order(&mut sort.expr, sort.input.schema());
     }
     node
+}
+
+/// Does the work of [`AfterCoercion`] for one expression.
+pub fn rewrite_coerced(expression: Expr, schema: &DFSchema) -> Result<Expr> {
+    let rewritten = expression.transform_up(|mut part| {
+        texts::guard_cast(&mut part, schema);
+        groups::rewrite_call(&mut part, schema)?;
+        Ok(Transformed::yes(part))
+    });
+    Ok(rewritten?.data)
+}
+
+impl AnalyzerRule for AfterCoercion {
+    fn name(&self) -> &str {
+        "spans"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let rewritten = plan.transform_up_with_subqueries(|node| {
+            let schema = merge_schema(&node.inputs());
+            let node = names::rewrite_expressions(node, |expression| rewrite_coerced(expression, &schema))?;
+            Ok(Transformed::yes(groups::rewrite(&node)?.unwrap_or(node)))
+        });
+        Ok(rewritten?.data)
+    }
 }
 
 impl ExprPlanner for DateArithmetic {
@@ -118,7 +169,7 @@ fn in_subquery() -> Result<Expr> {
 }
 
 fn order(keys: &mut [SortExpr], schema: &DFSchema) {
-    for key in keys.iter_mut().filter(|key| is_interval(&type_of(&key.expr, schema))) {
+    for key in keys.iter_mut().filter(|key| is_uneven(&key.expr, schema)) {
         make_even(&mut key.expr, schema);
     }
 }
@@ -129,6 +180,14 @@ fn is_span(data_type: &DataType) -> bool {
 
 fn is_interval(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Interval(_))
+}
+
+fn is_uneven(value: &Expr, schema: &DFSchema) -> bool {
+    is_interval(&type_of(value, schema))
+}
+
+fn has_interval(schema: &DFSchema) -> bool {
+    schema.fields().iter().any(|field| is_interval(field.data_type()))
 }
 
 fn make_even(span: &mut Expr, schema: &DFSchema) {
@@ -146,14 +205,7 @@ fn make_even(span: &mut Expr, schema: &DFSchema) {
             Ok(Arc::new(counts.as_primitive::<Int64Type>().try_unary::<_, IntervalMonthDayNanoType, _>(even)?))
         })
     } else {
-        apply("even", own, (INTERVAL, INTERVAL), |spans: &ArrayRef| {
-            let even = |span: IntervalMonthDayNano| {
-                let days = i128::from(span.months) * MONTH_DAYS + i128::from(span.days);
-                even(days * DAY_NANOS + i128::from(span.nanoseconds))
-            };
-            let spans = spans.as_primitive::<IntervalMonthDayNanoType>();
-            Ok(Arc::new(spans.try_unary::<_, IntervalMonthDayNanoType, _>(even)?))
-        })
+        EVEN.call(vec![cast(own, INTERVAL)])
     };
 }
 

@@ -30,6 +30,99 @@ fn spans_compare_by_their_length_in_queries_and_filters() {
 }
 
 #[test]
+fn intervals_of_one_length_form_one_group() {
+    let mut room = TestRoom::new();
+    run(&mut room, "CREATE TABLE t (id BIGINT, every INTERVAL)");
+    run(&mut room, "INSERT INTO t VALUES (1, '1 month'), (2, '720 hours'), (3, '2 days'), (4, NULL)");
+    let days = "SELECT INTERVAL '30 days'";
+    for (query, rows) in [
+        ("SELECT every, sum(id) FROM t GROUP BY every ORDER BY every", "2 days,3|1 mons,3|,4"),
+        ("SELECT sum(id) FROM t GROUP BY -every, id > 0 HAVING count(*) > 1", "3"),
+        ("SELECT DISTINCT every FROM t ORDER BY every", "2 days|1 mons|"),
+        ("SELECT DISTINCT ON (every) id FROM t ORDER BY every, id DESC", "3|2|4"),
+        ("SELECT count(DISTINCT every) FROM t", "2"),
+        (
+            "SELECT sum(id) OVER (PARTITION BY every), count(*) OVER (PARTITION BY every) FROM t ORDER BY id",
+            "3,2|3,2|3,1|4,1",
+        ),
+        (&*format!("SELECT count(*) FROM (SELECT NULL UNION {days} UNION SELECT every FROM t)"), "3"),
+        (&*format!("SELECT count(*) FROM ({days} UNION SELECT INTERVAL '1 month' UNION {days})"), "1"),
+        (&*format!("SELECT every FROM t INTERSECT {days}"), "1 mons"),
+        (&*format!("SELECT every FROM t EXCEPT {days} ORDER BY 1"), "2 days|"),
+        (&*format!("SELECT count(*) FROM (SELECT every FROM t EXCEPT ALL {days})"), "3"),
+    ] {
+        assert_eq!(run(&mut room, query).join("|"), rows, "{query}");
+    }
+    for (query, remedy) in [
+        ("SELECT count(*) FROM t GROUP BY ROLLUP (every)", "epoch"),
+        ("SELECT array_agg(DISTINCT every) FROM t", "subquery"),
+        ("WITH RECURSIVE r(s) AS (SELECT INTERVAL '1 day' UNION SELECT s FROM r) SELECT * FROM r", "UNION ALL"),
+    ] {
+        refused(room.call(statement(query)), remedy);
+    }
+}
+
+#[test]
+fn interval_without_a_unit_or_with_a_lost_fraction_is_refused() {
+    let mut room = TestRoom::new();
+    run(&mut room, "CREATE TABLE t (every INTERVAL, word TEXT) AS VALUES ('1 day', '1 day 5')");
+    for (sql, remedy) in [
+        ("SELECT '5'::INTERVAL", "lacks a unit"),
+        ("SELECT word::INTERVAL FROM t", "lacks a unit"),
+        ("SELECT date_bin('5', now())", "lacks a unit"),
+        ("SELECT * FROM t WHERE every > '5'", "lacks a unit"),
+        ("SELECT count(*) OVER (ORDER BY now() + every RANGE 5 PRECEDING) FROM t", "lacks a unit"),
+        ("INSERT INTO t VALUES ('5', '')", "lacks a unit"),
+        ("SELECT INTERVAL '0.001 centuries'", "whole number of months"),
+        ("SELECT INTERVAL 1.1 YEAR", "whole number of months"),
+        ("SELECT '1.05mon'::INTERVAL", "whole number of days"),
+    ] {
+        refused(room.call(statement(sql)), remedy);
+    }
+    refused(call!(room, SearchTableRequest { filter: "every > '5'".into(), format: format() }), "lacks a unit");
+    refused(call!(room, InsertTableRowsRequest { rows: json(r#"{"every": "5"}"#) }), "lacks a unit");
+    refused(call!(room, InsertTableRowsRequest { rows: file("csv", "every,word\n5,a\n") }), "1 month 15 days");
+    let exact = "SELECT INTERVAL '5', INTERVAL '1.5 years', '0.1 mon 1.5 hours'::INTERVAL";
+    assert_eq!(run(&mut room, exact), ["5.000000000 secs,18 mons,3 days 1 hours 30 mins"]);
+}
+
+#[test]
+fn null_is_not_in_a_correlated_subquery_without_rows() {
+    let mut room = shop();
+    run(&mut room, "CREATE TABLE t (n BIGINT) AS VALUES (1), (3), (NULL)");
+    let own = "SELECT id FROM orders WHERE orders.id = t.n";
+    for rows in [
+        format!("SELECT orders.id FROM ({own}) orders LEFT JOIN customers ON orders.id = customers.id"),
+        format!("{own} GROUP BY GROUPING SETS ((id), (id, cents))"),
+    ] {
+        assert_eq!(run(&mut room, &format!("SELECT n FROM t WHERE n NOT IN ({rows}) ORDER BY n")), ["3", ""]);
+        assert_eq!(run(&mut room, &format!("SELECT n IN ({rows}) FROM t ORDER BY n")), ["true", "false", "false"]);
+    }
+    let others = "SELECT n IN (SELECT nullif(id, 4) FROM orders WHERE id > t.n - 1) FROM t ORDER BY n";
+    assert_eq!(run(&mut room, others), ["true", "", "false"]);
+}
+
+#[test]
+fn replacement_finds_its_column_like_any_name_or_is_refused() {
+    let mut room = shop();
+    for (query, row) in [
+        ("SELECT * REPLACE (NULL AS Cents) FROM orders WHERE id = 1", "1,"),
+        ("SELECT o.* REPLACE (cents + 1 AS CENTS) FROM orders o JOIN customers c ON o.id = c.id", "1,501"),
+        ("SELECT * REPLACE (0 AS Cents) FROM orders JOIN customers USING (id)", "1,0,Ann"),
+        ("SELECT * FROM orders WHERE id = 1 |> SELECT * REPLACE (0 AS Cents)", "1,0"),
+    ] {
+        assert_eq!(run(&mut room, query), [row], "{query}");
+    }
+    for (query, cause) in [
+        ("SELECT * REPLACE (0 AS cent) FROM orders", "no column cent"),
+        ("SELECT o.* REPLACE (0 AS name) FROM orders o, customers", "no column o.name"),
+        ("SELECT * REPLACE (0 AS id, 1 AS ID) FROM orders", "twice"),
+    ] {
+        refused(room.call(statement(query)), cause);
+    }
+}
+
+#[test]
 fn shared_key_is_that_of_whichever_side_has_one() {
     let mut room = shop();
     for (join, rows) in [

@@ -168,6 +168,12 @@ fn sheet_keeps_the_types_of_its_cells_and_the_numbers_of_its_rows() {
 }
 
 #[test]
+fn sheet_keeps_an_apostrophe_that_csv_takes_for_a_guard() {
+    let rows = [row(1, &["'@name", "b"]), row(2, &["'-5 to 5'", "=x"])].concat();
+    assert_eq!(read("xlsx", xlsx([&rows, ""])), r#"{"'@name":"'-5 to 5'","b":"=x"}"#);
+}
+
+#[test]
 fn row_of_only_null_texts_is_not_exported_as_empty_text() {
     let rows = open("jsonl", br#"{"a":"x"} {"a":null}"#, &Schema::empty()).unwrap();
     assert!(save("csv", rows).unwrap_err().to_string().contains("jsonl"));
