@@ -56,7 +56,7 @@ pub fn add_methods(methods: &mut Methods) {
 fn create(store: &mut Store, request: v1::CreateMemoryRequest) -> Result<v1::CreateMemoryResponse> {
     let key = key(&request.name)?;
     if request.replace && store.head(&key).is_some() {
-        store.delete(&key)?;
+        store.discard(&key, discard(&request.name)?)?;
     }
     if !request.allow_existing || store.head(&key).is_none() {
         store.create(&key)?.lock().execute_batch(include_str!("memory/schema.sql"))?;
@@ -81,8 +81,7 @@ fn delete(store: &mut Store, request: v1::DeleteMemoryRequest) -> Result<v1::Del
     if !request.allow_missing || store.head(&key(&request.name)?).is_some() {
         let key = existing_key(store, &request.name)?;
         store.check_etag(&key, &request.etag)?;
-        let (kind, path) = (v1::TrashKind::Memory.into(), name_of(Family::Memory, &request.name)?.into());
-        store.discard(&key, Discard { kind, path, branch: String::new(), purge: request.purge })?;
+        store.discard(&key, Discard { purge: request.purge, ..discard(&request.name)? })?;
     }
     Ok(v1::DeleteMemoryResponse::default())
 }
@@ -94,6 +93,11 @@ fn optimize(store: &mut Store, request: v1::OptimizeMemoryRequest) -> Result<v1:
     let after = graph.count("PRAGMA page_count", &[])? - graph.count("PRAGMA freelist_count", &[])?;
     let removed_bytes = before.saturating_sub(after) * graph.count("PRAGMA page_size", &[])?;
     Ok(v1::OptimizeMemoryResponse { removed_bytes, embedded_count: 0 })
+}
+
+fn discard(resource: &str) -> Result<Discard> {
+    let path = name_of(Family::Memory, resource)?.into();
+    Ok(Discard { kind: v1::TrashKind::Memory.into(), path, ..Default::default() })
 }
 
 fn key(resource: &str) -> Result<String> {

@@ -37,7 +37,7 @@ pub fn add_methods(methods: &mut Methods) {
 fn create(store: &mut Store, request: v1::CreateDatabaseRequest) -> Result<v1::CreateDatabaseResponse> {
     let key = key_of(&request.name)?;
     if request.replace && store.head(&key).is_some() {
-        store.delete(&key)?;
+        store.discard(&key, discard(&request.name)?)?;
     }
     if request.spool.is_empty() {
         store.create(&key)?;
@@ -101,9 +101,8 @@ fn list(store: &mut Store, request: v1::ListDatabasesRequest) -> Result<v1::List
 }
 
 fn delete(store: &mut Store, request: v1::DeleteDatabaseRequest) -> Result<v1::DeleteDatabaseResponse> {
-    let (kind, path) = (v1::TrashKind::Database.into(), name_of(Family::Sql, &request.name)?.into());
     store.check_etag(&key_of(&request.name)?, &request.etag)?;
-    store.discard(&key_of(&request.name)?, Discard { kind, path, branch: String::new(), purge: request.purge })?;
+    store.discard(&key_of(&request.name)?, Discard { purge: request.purge, ..discard(&request.name)? })?;
     Ok(v1::DeleteDatabaseResponse::default())
 }
 
@@ -112,6 +111,11 @@ fn export(store: &mut Store, request: v1::ExportDatabaseRequest) -> Result<v1::E
     let mut spool = store.new_spool()?;
     io::copy(&mut file, &mut spool)?;
     Ok(v1::ExportDatabaseResponse { spool: store.keep_spool(spool)? })
+}
+
+fn discard(resource: &str) -> Result<Discard> {
+    let path = name_of(Family::Sql, resource)?.into();
+    Ok(Discard { kind: v1::TrashKind::Database.into(), path, ..Default::default() })
 }
 
 fn key_of(resource: &str) -> Result<String> {

@@ -97,11 +97,29 @@ fn return_beyond_the_size_of_a_room_changes_nothing() {
 }
 
 #[test]
-fn replacing_and_older_clusters_skip_the_trash() {
+fn replaced_database_and_memory_go_to_the_trash() {
     let mut room = TestRoom::new();
-    for _ in 0..2 {
+    let execute = |room: &mut TestRoom, name: &str, sql: &str| {
+        let statements = vec![v1::SqlStatement { sql: sql.into(), ..Default::default() }];
+        room.call(v1::ExecuteSqlRequest { name: name.into(), statements, ..Default::default() }).is_ok()
+    };
+    let memory = v1::CreateMemoryRequest { name: "rooms/r/memories/m".into(), replace: true, ..Default::default() };
+    for table in ["CREATE TABLE first (n)", "CREATE TABLE second (n)"] {
         room.call(v1::CreateDatabaseRequest { name: DATABASE.into(), replace: true, ..Default::default() }).unwrap();
+        assert!(execute(&mut room, DATABASE, table));
+        room.call(memory.clone()).unwrap();
     }
+    let entries = Vec::from_iter(room.trash.iter().map(|(discard, _)| (discard.kind(), &*discard.path, discard.purge)));
+    assert_eq!(entries, [(TrashKind::Database, "d", false), (TrashKind::Memory, "m", false)]);
+    bring_back(&mut room, 1, "old").unwrap();
+    let have_first = ["rooms/r/databases/old", DATABASE].map(|name| execute(&mut room, name, "SELECT * FROM first"));
+    assert_eq!(have_first, [true, false]);
+}
+
+#[test]
+fn older_cluster_skips_the_trash() {
+    let mut room = TestRoom::new();
+    room.call(v1::CreateDatabaseRequest { name: DATABASE.into(), ..Default::default() }).unwrap();
     room.feature_level = 4;
     room.call(v1::DeleteDatabaseRequest { name: DATABASE.into(), ..Default::default() }).unwrap();
     assert!(room.trash.is_empty());
