@@ -30,6 +30,9 @@ pub struct Position {
     page_token: String,
     /// The file whose remaining records are left out.
     lost_file: Option<String>,
+    /// True once a secret was left out.
+    #[serde(default)]
+    lacks_secrets: bool,
 }
 
 #[derive(Default, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -133,7 +136,9 @@ impl Export {
             self.system.call_with_retries(keep).await?;
         }
         let mut records = self.page(&self.room, at.room_snapshot.clone(), at, Stage::Tables).await?;
+        let count = records.len();
         records.retain(|record| self.includes_secrets || !matches!(record.kind, Some(Kind::Secret(_))));
+        at.lacks_secrets |= records.len() < count;
         Ok(records)
     }
 
@@ -231,6 +236,11 @@ impl Export {
 }
 
 impl Position {
+    /// Returns a warning if the export has ended, and has left out secrets.
+    pub fn secrets_left_out(&self, remedy: &str) -> Option<String> {
+        (self.stage == Stage::End && self.lacks_secrets).then(|| format!("the room's secrets were left out: {remedy}"))
+    }
+
     fn turn_page(&mut self, page_token: String, next: Stage) {
         if page_token.is_empty() {
             self.stage = next;

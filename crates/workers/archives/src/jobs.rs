@@ -150,6 +150,9 @@ impl Import {
         while !self.record.is_complete {
             let frame = Box::pin(export.next(&mut position)).await?;
             Box::pin(self.write(frame, &[])).await?;
+            if let Some(warning) = position.secrets_left_out("copy it with the scope secrets, or store them again") {
+                self.warn(warning);
+            }
             self.save(Transaction::default()).await?;
         }
         Ok(())

@@ -45,7 +45,8 @@ async fn export(ctx: ServiceContext, request: v1::ExportRoomRequest) -> Result<v
     export.accepts_losses = request.accept_losses;
     let frame = Box::pin(export.next(&mut position)).await?;
     let is_last = frame.is_last;
-    let warnings = losses(&frame.chunk);
+    let mut warnings = losses(&frame.chunk);
+    warnings.extend(position.secrets_left_out("export with --secrets, which needs the scope secrets"));
     let data = blocking(move || frame.encode(&previous)).await?;
     let token = (!is_last).then(|| URL_SAFE_NO_PAD.encode(to_json(&(position, frame::checksum(&data)))));
     Ok(v1::ExportRoomResponse { data, next_page_token: token.unwrap_or_default(), warnings })
