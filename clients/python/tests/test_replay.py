@@ -785,6 +785,37 @@ async def test_name_that_has_changed_its_kind_fails_the_job():
     assert "another kind" in status.error
 
 
+async def test_fake_room_applies_no_write_of_a_commit_whose_condition_fails():
+    room = FakeRoom()
+    first = await room.state.put("a", 1, if_revision=0)
+    async with room.lock("door") as lock:
+        second = await room.state.put("a", 2, if_revision=first, fence=lock)
+    with pytest.raises(errors.LockLost):
+        await room.state.put("a", 0, fence=lock)
+    for spoil in [
+        lambda tx: tx.state.put("a", 0, if_revision=first),
+        lambda tx: tx.state.delete("b", if_revision=0),
+        lambda tx: tx.state.require("a", 0),
+        lambda tx: tx.state.require_unchanged("a", first),
+        lambda tx: tx.files.delete("absent", if_revision=first),
+    ]:
+        tx = conclave.Transaction()
+        tx.state.put("b", 0)
+        spoil(tx)
+        with pytest.raises(errors.ConditionFailed):
+            await room.commit(tx)
+    await room.state.delete("absent")
+    async with room.transaction() as tx:
+        tx.state.require_unchanged("a", second)
+        tx.state.put("b", 1, if_revision=0)
+    assert await room.state.update("a", lambda value: value + 1) == 3
+
+    room.handle("q", lambda job, tx: tx.state.require("a", first), max_attempts=1)
+    handle = await room.queue("q").submit(None)
+    await room.settle()
+    assert (await handle.status()).state == "failed"
+
+
 async def test_fake_room_names_what_it_lacks():
     with pytest.raises(NotImplementedError, match="testing.cluster"):
         await FakeRoom().files.read("a")

@@ -8,6 +8,7 @@ from typing import Any
 
 from conclave import _status, errors, v1
 from conclave._replay.output import MAX_STEP_BYTES
+from conclave.testing._conditions import SETTLING, check, kind_of, missing
 from conclave.testing._jobs import ENDED, Jobs
 from conclave.testing._streams import Streams
 
@@ -31,7 +32,7 @@ class Calls:
     async def call(self, method: str, request: Any, response: type[Any]) -> Any:
         answer = getattr(self, re.sub("(?=[A-Z])", "_", method.partition(".")[2]).lower(), None)
         if answer is None:
-            raise _missing(method)
+            raise missing(method)
         await asyncio.sleep(0)
         result = copy.deepcopy(answer(copy.deepcopy(request)))
         self._jobs.announce()
@@ -40,7 +41,7 @@ class Calls:
 
     async def stream(self, method: str, request: Any, response: type[Any]) -> AsyncGenerator[v1.WatchJobResponse]:
         if not isinstance(request, v1.WatchJobRequest):
-            raise _missing(method)
+            raise missing(method)
         record, last = self._jobs.find(request.name), v1.Job()
         while last.state not in ENDED:
             if (job := record.describe()) == last:
@@ -125,13 +126,14 @@ class Calls:
         return v1.GetEntryResponse(entry=entry)
 
     def _commit(self, request: v1.CommitRequest) -> v1.CommitResponse:
-        """Applies the writes that it knows, and checks no condition."""
+        """Applies the writes that it knows, if the conditions hold."""
         if len(request.writes) > MAX_WRITES:
             raise errors.TooLarge(f"a commit has at most {MAX_WRITES} writes")
         writes, ack = [*request.writes], request.writes[-1].ack_deliveries
         jobs = [self._jobs.held(f"{ack.parent}-{id.item}", id.attempt) for id in ack.deliveries]
         for write in writes:
             _status.check_size("result", len(write.update_job.result.data), MAX_STEP_BYTES)
+        check(self.writes, request)
         if jobs and self.commits_to_lose:
             self.commits_to_lose -= 1
             self._jobs.nack(jobs[0], v1.NackDeliveriesRequest(reason="the commit was lost"))
@@ -142,9 +144,9 @@ class Calls:
         return v1.CommitResponse(results=results)
 
     def _apply(self, write: v1.CommitWrite) -> v1.WriteResult:
-        kind = write.ListFields()[0][0].name
+        kind = kind_of(write)
         request, result = getattr(write, kind), v1.WriteResult(revision=len(self.writes) + 1)
-        if kind not in ("update_job", "ack_deliveries"):
+        if kind not in SETTLING:
             self.writes.append(write)
         if kind in ("update_job", "send_items", "append_to_stream", "close_stream"):
             getattr(self, f"_{kind}")(request)
@@ -159,7 +161,3 @@ class Calls:
                     key=key, value=request.value, headers=request.headers, revision=result.revision
                 )
         return result
-
-
-def _missing(method: str) -> NotImplementedError:
-    return NotImplementedError(f"FakeRoom lacks {method}; test this with conclave.testing.cluster")
