@@ -58,7 +58,14 @@ pub async fn grants(fixture: &Fixture) -> Result<()> {
     guest.send(&card(1, "dropped")?).await?;
     owner.send(&card(2, "kept")?).await?;
     ensure!(guest.receive_and_echo().await? == card(2, "kept")?);
-    guest.close().await?;
+    let status = guest.socket.next("room.status").await?.header.to_string();
+    ensure!(status.contains("was not stored"), "{status}");
+    guest.socket.send_chunk(CALL, json!({"type": "control", "method": "close"}), &[]).await?;
+    check_error(&guest.socket.next_chunk(CALL).await?.0, 1001, "read_only")?;
+    let mut viewer =
+        Editor::open(fixture.join_with("viewer", json!({"sync": {"paths": paths}})).await?, "rules/a").await?;
+    viewer.send(&card(2, "kept")?).await?;
+    viewer.close().await?;
     let described = guest.socket.invoke("sync", "describe", json!({"path": "rules/a"})).await?.to_string();
     ensure!(described.contains("kept") && !described.contains("dropped"), "{described}");
     owner.close().await

@@ -3,8 +3,8 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use conclave_document::accept;
 use conclave_document::tree::Outline;
+use conclave_document::{accept, clocks_of};
 use conclave_types::limits::MAX_UPDATE_BYTES;
 use futures::FutureExt;
 
@@ -61,6 +61,11 @@ impl Edits {
         edits
     }
 
+    /// True unless the edits only delete.
+    pub fn add_content(&self) -> bool {
+        self.updates.iter().any(|update| clocks_of(update).is_ok_and(|clocks| !clocks.added.is_empty()))
+    }
+
     fn add(&mut self, outline: &Outline, chunk: &[u8]) -> Result<()> {
         let update = Bytes::from(STANDARD.decode(chunk.trim_ascii()).map_err(bad_update)?);
         if update.is_empty() || outline.is_echo(&update) {
@@ -70,5 +75,28 @@ impl Edits {
         self.updates.extend(accepted.parts);
         self.problems.extend(accepted.left_out.first().map(ToString::to_string));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Inserts a letter into the root `xml`.
+    fn letter(client: u8) -> [u8; 13] {
+        [1, 1, client, 0, 4, 1, 3, b'x', b'm', b'l', 1, b'a', 0]
+    }
+
+    #[test]
+    fn echo_is_no_edit_and_a_deletion_adds_no_content() {
+        let mut outline = Outline::default();
+        outline.add(&Bytes::copy_from_slice(&letter(7)), usize::MAX).unwrap();
+        let judge = |update: &[u8]| {
+            let edits = Edits::of_batch(&outline, &[STANDARD.encode(update).into()]);
+            (edits.updates.len(), edits.add_content())
+        };
+        assert_eq!(judge(&letter(7)), (0, false));
+        assert_eq!(judge(&[0, 1, 7, 1, 0, 1]), (1, false));
+        assert_eq!(judge(&letter(8)), (1, true));
     }
 }

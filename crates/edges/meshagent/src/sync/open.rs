@@ -17,7 +17,7 @@ use super::outlines::Slot;
 use super::target::Target;
 use super::writer::Writer;
 use super::{random, schemas, unreadable};
-use crate::call::{Call, Input, Output};
+use crate::call::{Call, Output};
 use crate::content::Content;
 use crate::error::{Code, Error, Result};
 use crate::grants::Access;
@@ -45,8 +45,7 @@ struct Opened<'a> {
     state: Bytes,
     /// The schema that the client gets: its own, if it offered one.
     schema: Arc<Schema>,
-    /// `None` if the client may only read.
-    writer: Option<Writer<'a>>,
+    writer: Writer<'a>,
 }
 
 pub async fn open(call: &mut Call) -> Result<Content> {
@@ -111,16 +110,13 @@ async fn prepare<'a>(target: &'a Target, slot: &Slot, start: Start, known: Clock
     }
     let enforced = settle_schema(target, &whole, stored, offered.clone()).await?;
     let schema = offered.unwrap_or_else(|| enforced.clone());
-    if target.access == Access::Read {
-        return Ok(Opened { reader, state, schema, writer: None });
-    }
     // An outline that was ahead of the host before the read belongs to a deleted document.
     let is_current = !outlined.is_empty() && outlined.iter().all(|(client, clock)| clocks.get(client) >= Some(clock));
     let outline = slot.take().filter(|_| is_current).map_or_else(|| shared.new_outline(target), Ok)?;
     outline.add(vec![whole]).await?;
     *slot = Some(outline.clone());
     let writer = Writer::new(target, outline, Author { schema: enforced, clocks: known }, reader.revision());
-    Ok(Opened { reader, state, schema, writer: Some(writer) })
+    Ok(Opened { reader, state, schema, writer })
 }
 
 /// Returns the schema to enforce. Stores it if an editor has brought the first schema or an extension.
@@ -153,31 +149,16 @@ async fn stream(call: &mut Call, target: &Target, opened: Opened<'_>) -> Result<
     send(&call.output, target, Some(schema.json()), state).await?;
     drop(schema);
     tokio::select! {
-        ended = Box::pin(receive(&mut call.input, writer.as_ref())) => ended,
-        failed = Box::pin(forward(reader, &call.output, target, writer.as_ref())) => failed,
+        ended = Box::pin(writer.run(&mut call.input)) => ended,
+        failed = Box::pin(forward(reader, &call.output, target, &writer)) => failed,
     }
-}
-
-async fn receive(input: &mut Input, writer: Option<&Writer<'_>>) -> Result<()> {
-    match writer {
-        Some(writer) => writer.run(input).await?,
-        None => while input.next().await?.is_some() {},
-    }
-    Ok(())
 }
 
 /// Sends the document's updates one by one. The SDKs misread a merged update that removes and adds children.
-async fn forward(
-    mut reader: DocumentReader,
-    output: &Output,
-    target: &Target,
-    writer: Option<&Writer<'_>>,
-) -> Result<()> {
+async fn forward(mut reader: DocumentReader, output: &Output, target: &Target, writer: &Writer<'_>) -> Result<()> {
     loop {
         let mut updates = reader.next().await.map_err(|error| target.failure(error))?;
-        if let Some(writer) = writer {
-            writer.observe(&mut updates, reader.revision()).await?;
-        }
+        writer.observe(&mut updates, reader.revision()).await?;
         for update in updates {
             match send(output, target, None, update).await {
                 // The writer needs this stream to store the last edits of a client that has left.

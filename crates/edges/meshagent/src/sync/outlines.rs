@@ -19,7 +19,7 @@ use crate::error::{Code, Error, Result};
 
 /// Maximum memory of one document's outline.
 const MAX_OUTLINE_BYTES: usize = 256 << 20;
-/// Memory of all outlines. Beyond its share, a project opens no further document for editing.
+/// Memory of all outlines. Beyond its share, a project opens no further document.
 const MAX_TOTAL_BYTES: usize = 1 << 30;
 /// Maximum number of documents that are loaded into memory at once.
 const MAX_COMPUTATIONS: usize = 4;

@@ -20,6 +20,7 @@ use super::target::Target;
 use super::{bad_update, random};
 use crate::call::Input;
 use crate::error::{Code, Error, Result};
+use crate::grants::Access;
 
 /// Time for which a client that reopens a document may take to send the edits that the document lacks.
 const RESEND_WITHIN: Duration = Duration::from_secs(10);
@@ -63,6 +64,9 @@ impl<'a> Writer<'a> {
     /// Stores the client's edits until its input ends.
     pub async fn run(&self, input: &mut Input) -> Result<()> {
         let mut inbox = Inbox { input, end: None };
+        if self.target.access == Access::Read {
+            return Box::pin(self.refuse_edits(inbox)).await;
+        }
         Box::pin(self.catch_up(&mut inbox)).await?;
         loop {
             if let Some(end) = inbox.end {
@@ -72,6 +76,24 @@ impl<'a> Writer<'a> {
             let edits = self.edits(batch, &mut inbox).await?;
             if !edits.updates.is_empty() {
                 Box::pin(self.store(edits)).await?;
+            }
+        }
+    }
+
+    /// Reports the first edit of a client that may only read, and fails at the end if the client has added content. A
+    /// deletion alone is no failure, because Yjs itself deletes the marks that others' edits have made redundant.
+    async fn refuse_edits(&self, mut inbox: Inbox<'_>) -> Result<()> {
+        let text = format!("an edit of {} was not stored: it needs a sync grant without read_only", self.target.path);
+        let (mut is_reported, mut has_added) = (false, false);
+        loop {
+            if let Some(end) = inbox.end {
+                return if has_added { end.and(Err(Error::new(Code::PermissionDenied, text))) } else { end };
+            }
+            let batch = inbox.next_batch().await;
+            let edits = self.edits(batch, &mut inbox).await?;
+            has_added |= edits.add_content();
+            if !edits.updates.is_empty() && !std::mem::replace(&mut is_reported, true) {
+                self.target.connection.warn(&text).await?;
             }
         }
     }
