@@ -28,7 +28,7 @@ const MAX_AUDITED_BYTES: usize = 2 << 10;
 /// Steps of decoding after which a page of a log ends early; about 4 MiB of text.
 const MAX_PAGE_STEPS: usize = 256 << 10;
 /// The hosts' limit for the rows of a page.
-const MAX_PAGE_SIZE: usize = 1_000;
+pub const MAX_PAGE_SIZE: usize = 1_000;
 /// Number of rows in `state._messages` and `state._audit`.
 const SCOPE_ROWS: usize = 500;
 
@@ -213,19 +213,19 @@ fn omit_large_members(params: &mut Value) {
 }
 
 /// Lists the entries of a folder. Unlike [`Room::list`], it goes on while the folder changes.
-pub struct Listing<'a> {
+struct Listing<'a> {
     room: &'a Room,
     next: Option<ListEntriesRequest>,
 }
 
 impl<'a> Listing<'a> {
-    pub fn new(room: &'a Room, prefix: String) -> Listing<'a> {
+    fn new(room: &'a Room, prefix: String) -> Listing<'a> {
         let first =
             ListEntriesRequest { parent: room.path(), prefix, page_size: MAX_PAGE_SIZE as u32, ..Default::default() };
         Listing { room, next: Some(first) }
     }
 
-    pub async fn next_page(&mut self) -> Result<Option<Vec<conclave_proto::v1::Entry>>> {
+    async fn next_page(&mut self) -> Result<Option<Vec<conclave_proto::v1::Entry>>> {
         let Some(request) = self.next.take() else { return Ok(None) };
         let page = self.room.call(request.clone()).await?;
         if !page.next_page_token.is_empty() {

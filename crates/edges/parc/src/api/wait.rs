@@ -74,6 +74,7 @@ async fn watch(
     let mut snapshot = visit.mirror.snapshot();
     let end = loop {
         let run = visit.run(snapshot.clone(), &evaluate, Lane::Read).await?;
+        snapshot = run.newer.unwrap_or(snapshot);
         let error = match run.result {
             Ok(value) if is_truthy(&value) => break End::Triggered(value),
             Ok(_) => Value::Null,
