@@ -150,7 +150,7 @@ pub struct RestoreProjectArgs {
     /// Name of the project, which is created if it does not exist
     #[arg(long)]
     pub project: ProjectId,
-    /// Let the project's API keys and identity providers work again, even those that were revoked after the backup
+    /// Let the project's API keys and identity providers work again, unless a later backup shows them revoked
     #[arg(long)]
     pub with_keys: bool,
     /// Restore even if another project has this name now; its users get the data
