@@ -132,7 +132,7 @@ def test_scope_bounds_every_named_model_and_an_id_stays_in_its_project(platform,
     other = Tenant(platform)
     for more in [{"previous_response_id": "resp_1"}, {"input": [{"id": "ci_1"}]}, {"tools": [{"container": "cntr_1"}]}]:
         assert [one.status(one.key, f"POST {RESPONSES}", PROMPT | more) for one in (tenant, other)] == [200, 403]
-    other(f"POST {RESPONSES}", PROMPT | {"previous_response_id": "resp_from_before_the_upgrade"})
+    assert other.status(other.key, f"POST {RESPONSES}", PROMPT | {"previous_response_id": "resp_of_nobody"}) == 403
 
 
 def test_strict_server_streams_and_may_end_without_done(tenant, provider):

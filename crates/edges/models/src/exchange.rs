@@ -127,9 +127,11 @@ impl Exchange {
 
     /// Checks every model and stored object that a message names, and returns the objects' ids.
     pub async fn check_names(&self, message: &Object<'_>) -> Result<BTreeSet<String>, Failure> {
-        let Names { models, ids } = Names::of(message)?;
+        let Names { models, ids, mut loaded, loaded_items } = Names::of(message)?;
+        // The items of the Realtime API end with their socket, and are not recorded.
+        loaded.extend(loaded_items.into_iter().filter(|_| !self.endpoint.is_realtime()));
         models.iter().try_for_each(|model| self.require_model(model))?;
-        match owners::find_foreign(&self.shared.edge, &self.caller.project, ids.clone()).boxed().await? {
+        match owners::find_foreign(&self.shared.edge, &self.caller.project, ids.clone(), &loaded).boxed().await? {
             Some(id) => Err(self.deny(format!("the id {id:.128} is not from this project: send the content instead"))),
             None => Ok(ids),
         }

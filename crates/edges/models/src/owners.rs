@@ -1,7 +1,7 @@
-//! Keeps a project from naming the responses, items, containers and files that the provider has stored for another.
+//! Lets a project name only those of the provider's responses, items, containers and files that were stored for it.
 //!
 //! The cluster's system rooms `model-ids-N` have an expiring entry `ids/HASH/OWNER` for each id that an answer has
-//! introduced. An id without an entry passes: a client may have made it up, or the operator has stored its object.
+//! introduced. An id without an entry passes only if it loads nothing, because a client may have made it up.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use conclave_edge::history::{History, Log};
 use conclave_edge::{Edge, Room, Transaction};
 use conclave_proto::v1::{GetRoomRequest, ListEntriesRequest};
 use futures::{StreamExt, TryStreamExt, stream};
+use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::ledger;
@@ -21,9 +22,16 @@ const ROOMS: u128 = 8;
 /// OpenAI keeps a response for 30 days, and Anthropic a container.
 const KEPT_FOR: Duration = Duration::from_hours(366 * 24);
 const CONCURRENT_READS: usize = 32;
+/// Pauses between the looks for an entry that may be on its way.
+const PAUSES: [Duration; 3] = [Duration::from_millis(50), Duration::from_millis(250), Duration::from_secs(1)];
 
-/// Returns an id that only other projects have.
-pub async fn find_foreign(edge: &Edge, project: &str, ids: BTreeSet<String>) -> Result<Option<String>, ClientError> {
+/// Returns an id that only other projects have, or one of `loaded` that this project lacks.
+pub async fn find_foreign(
+    edge: &Edge,
+    project: &str,
+    ids: BTreeSet<String>,
+    loaded: &BTreeSet<String>,
+) -> Result<Option<String>, ClientError> {
     if ids.is_empty() {
         return Ok(None);
     }
@@ -31,14 +39,33 @@ pub async fn find_foreign(edge: &Edge, project: &str, ids: BTreeSet<String>) -> 
     let foreign = move |id: String| async move {
         let (room, prefix) = place(edge, &id);
         let own = format!("{prefix}{owner}");
-        let first =
-            room.call(ListEntriesRequest { parent: room.path(), prefix, page_size: 1, ..Default::default() }).await?;
-        // Simple servers give the same id to several projects.
-        let is_foreign = first.entries.iter().any(|entry| entry.key != own) && room.entry(&own).await?.is_none();
+        let is_foreign = if loaded.contains(&id) {
+            !appears(&room, &own).await?
+        } else {
+            let request = ListEntriesRequest { parent: room.path(), prefix, page_size: 1, ..Default::default() };
+            // Simple servers give the same id to several projects.
+            room.call(request).await?.entries.iter().any(|entry| entry.key != own) && room.entry(&own).await?.is_none()
+        };
         Ok::<_, ClientError>(is_foreign.then_some(id))
     };
-    let found: Vec<_> = stream::iter(ids).map(foreign).buffer_unordered(CONCURRENT_READS).try_collect().await?;
-    Ok(found.into_iter().flatten().next())
+    let mut verdicts = stream::iter(ids).map(foreign).buffer_unordered(CONCURRENT_READS);
+    while let Some(verdict) = verdicts.try_next().await? {
+        if verdict.is_some() {
+            return Ok(verdict);
+        }
+    }
+    Ok(None)
+}
+
+/// True if the entry exists, or does soon: a client can name an id of a stream before that id is recorded.
+async fn appears(room: &Room, key: &str) -> Result<bool, ClientError> {
+    for pause in PAUSES {
+        if room.entry(key).await?.is_some() {
+            return Ok(true);
+        }
+        sleep(pause).await;
+    }
+    Ok(room.entry(key).await?.is_some())
 }
 
 pub async fn record(edge: Edge, project: String, ids: Vec<String>) {
