@@ -1,8 +1,8 @@
 //! Tests watches, branches, and the life of versions.
 
 use conclave_proto::v1::{
-    CreateTableBranchRequest, CreateTableRequest, DeleteTableBranchRequest, ErrorReason, GetTableRequest,
-    ListTableBranchesRequest, ListTablesRequest, TableColumn,
+    CreateTableBranchRequest, CreateTableRequest, DeleteTableBranchRequest, ErrorReason, ListTableBranchesRequest,
+    ListTablesRequest, TableColumn,
 };
 
 use super::*;
