@@ -27,7 +27,7 @@ commands! {
     CreateRoomKey RedeemInvite RevokeRoomKey PutFile CreateUpload UploadPart FinishUpload DeleteUpload MoveFile
     DeleteFile UpdateFileLimits KeepFileVersion UpdateOutbox DeleteEntries ImportRecords AppendToStream CloseStream
     DeleteStream UpdateJob CancelJob BeginJobWait SpawnJob ParkJob SignalJob Advance AdvanceInTurns
-    LockRoom ChangeTrash MoveProject AddToTrash TakeFromTrash
+    LockRoom ChangeTrash MoveProject AddToTrash TakeFromTrash Conditional
 }
 
 /// Returns the codes of all kinds of timer, by asking the state machine to fire one of each code.

@@ -5,7 +5,7 @@ use conclave_room::operation::*;
 use conclave_room::{
     Configure, ConsumerStreamEvent, EarliestDelivery, EncryptedSecret, Held, HeldKind, InviteSettings, ItemOptions,
     MessageRetention, Receiver, Retries, RoomIdentity, RoomKeyFormat, RoomTimers, SessionFrame, SettingsPatch, Signal,
-    StepChange,
+    StateLimits, StepChange,
 };
 use conclave_types::{
     AddedClocks, AttachmentNumber, DeliveryId, JobAttempt, JobId, RoomNumber, Sequence, SessionId, UpdateClocks,
@@ -60,7 +60,9 @@ fn entries(shard: &mut Shard, room: RoomUid) {
     shard.play(DeleteEntry { write: write("a") });
     shard.play(DeleteEntries { room, prefix: name("b/"), after: None, writer: name("ada") });
     let (max_entries, max_bytes, max_changes, max_change_bytes) = (None, None, Some(2), None);
-    shard.play(UpdateStateLimits { room, max_entries, max_bytes, max_changes, max_change_bytes });
+    let limits = UpdateStateLimits { room, max_entries, max_bytes, max_changes, max_change_bytes };
+    shard.play(Conditional { etag: StateLimits::default().etag(), operation: Box::new(limits.clone().into()) });
+    shard.play(limits);
     shard.now_ms += MINUTE_MS;
     let turns = vec![vec![RoomTimers { room, deadline: Timestamp(shard.now_ms) }]];
     shard.play(AddToEntry { write: write("c"), delta: 1, ttl_ms: Some(MINUTE_MS) });
