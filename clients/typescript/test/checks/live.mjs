@@ -72,7 +72,7 @@ export default {
         text.insert(0, "a");
         await fails(room.state.put("probe", 1), Error);
         // Together, these exceed the limit of one push.
-        for (const _ of range(7)) text.insert(1, "b".repeat(500_000));
+        range(7).forEach(() => text.insert(1, "b".repeat(500_000)));
         await line("up");
         await mine.saved();
         equal((await other.document("notes")).doc.getText().length, 3_500_001);
