@@ -2,7 +2,7 @@
 
 import { Connection } from "./connection.js";
 import type { TokenSource } from "./credential.js";
-import { ignoring } from "./errors.js";
+import { ConnectionFailed, ignoring } from "./errors.js";
 import type * as api from "./generated/api.js";
 import { FieldInvalid, RoomExists, RoomNotFound } from "./generated/errors.js";
 import type { ListedRoom, ListingOptions, RoomFilter, WatchedRooms } from "./listings.js";
@@ -59,6 +59,8 @@ export class Client {
     #rooms = new Map<Session, Room>();
     #workers: RoomContext["dependents"] = new Set();
     #openedCount = 0;
+    /** True while the next room is probably new too, so that trying to open it first would waste a stream. */
+    #createsMany = false;
     #transport: Transport;
     #roomToken: ConnectOptions["roomToken"];
     #onShutdown?: OnShutdown;
@@ -82,15 +84,27 @@ export class Client {
         const name = roomName(id);
         const connection = this.#connectionFor(id);
         const raw = connection === this.#connection ? this.raw : rawMethods(connection);
-        const session = await openSession(connection, name, signal).catch(async (error: unknown) => {
-            if (!(create && error instanceof RoomNotFound)) throw error;
+        const make = async () => {
             if (![name, `rooms/${name}`].includes(String(id))) annotations = { ...annotations, id };
             const request = { name: `rooms/${name}`, annotations };
             const uid = (await raw.createRoom(request, { signal }).catch(ignoring(RoomExists)))?.room?.uid;
+            this.#createsMany = Boolean(uid) && this.#openedCount >= AWAKE_ROOMS;
             // Of many rooms, only the used ones need a stream. The first keeps the process alive.
-            const mayRest = uid && this.#openedCount >= AWAKE_ROOMS && this.#rooms.size > 0;
+            const mayRest = this.#createsMany && this.#rooms.size > 0;
             return mayRest ? new Session(connection, request.name, uid) : openSession(connection, name, signal);
-        });
+        };
+        const open = () =>
+            openSession(connection, name, signal).catch((error: unknown) => {
+                if (create && error instanceof RoomNotFound) return make();
+                throw error;
+            });
+        // A credential that may not create a room can still open it.
+        const openIfRefused = (error: unknown) => {
+            this.#createsMany = false;
+            if (error instanceof ConnectionFailed) throw error;
+            return open();
+        };
+        const session = await (create && this.#createsMany ? make().catch(openIfRefused) : open());
         const room = new Room(id, session, raw, this.#onShutdown);
         this.#connection.hasAnswered = true;
         const forget = () => this.#rooms.delete(session);

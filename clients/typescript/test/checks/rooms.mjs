@@ -27,6 +27,26 @@ export default {
         await fails(replaced.state.add("n"), RoomNotFound);
     },
 
+    async "after many new rooms, an old one opens, also with a token that cannot create it"({ client, address, rig }) {
+        const [apiKey, old] = [await rig("key"), await client.room(newName(), { create: true })];
+        let mayCreate = true;
+        const roomToken = () =>
+            signToken("ada", mayCreate ? ["state", "rooms.write"] : ["state"], { rooms: "*", apiKey });
+        const user = connect({ address, roomToken });
+        const open = (name) => user.room(name, { create: true });
+        try {
+            await Promise.all(range(32).map(() => open(newName())));
+            for (const [index, right] of [true, false].entries()) {
+                await open(newName());
+                mayCreate = right;
+                equal(await (await open(old.name)).state.add("n"), BigInt(index + 1));
+            }
+            await fails(open(newName()), ScopeMissing);
+        } finally {
+            await user.close();
+        }
+    },
+
     "a user lists their rooms by id or activity, and by annotation": asUser(async (context) => {
         const { user, client, group, create, chats } = context;
         const [b] = [await create("B", { topic: "tea" }), await create("C", { topic: "cake" }), await create("A")];
