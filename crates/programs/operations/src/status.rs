@@ -33,6 +33,8 @@ struct Duties {
     leads: u32,
     /// The number of shards of each serving group that has no healthy majority without the host.
     needed_by: Vec<u32>,
+    /// True if a group's majority without the host includes a host that is not ready.
+    backs_unready_host: bool,
     is_in_down_group: bool,
     is_in_election: bool,
     receives: bool,
@@ -180,6 +182,7 @@ impl Duties {
             _ if self.is_in_down_group => (Stop::Unsafe, "the recovery needs it"),
             _ if self.is_in_election => (Stop::Wait, "an election is running"),
             cluster_host::State::Down | cluster_host::State::Lost => (Stop::Safe, "it serves nothing"),
+            _ if self.backs_unready_host => (Stop::Wait, "another host is not ready"),
             _ if self.receives => (Stop::Wait, "it receives replicas"),
             _ if self.replicas == 0 => (Stop::Safe, "it holds no replicas"),
             _ => (Stop::Safe, "one host at a time"),
@@ -220,6 +223,8 @@ fn describe_group(
 ) -> ClusterShard {
     let leader = health.leader(group).filter(|_| matches!(state, State::Healthy | State::Degraded));
     let healthy = health.healthy_voters(group);
+    // A host that is stopping, stalled or cut off has healthy voters for as long as they lag little.
+    let is_ready = |voter: &&Replica| health.reports.get(&voter.node).is_some_and(|report| report.ready);
     let shards = health.table.shards_of(group).len() as u32;
     let incoming = health.table.moves.running.get(&group).and_then(|running| running.to);
     let describe = |replica: Replica| {
@@ -232,10 +237,14 @@ fn describe_group(
             _ => Role::Follower,
         };
         let duties = &mut duties[host as usize];
-        let others = healthy.iter().filter(|other| other.node != replica.node).count();
-        if role != Role::Missing && leader.is_some_and(|(_, leader)| 2 * others <= leader.voters.len()) {
+        let others = healthy.iter().filter(|other| other.node != replica.node);
+        let are_too_few = |voters: usize| {
+            role != Role::Missing && leader.is_some_and(|(_, leader)| 2 * voters <= leader.voters.len())
+        };
+        if are_too_few(others.clone().count()) {
             duties.needed_by.push(shards);
         }
+        duties.backs_unready_host |= are_too_few(others.filter(is_ready).count());
         duties.replicas += shards.max(1);
         duties.leads += if role == Role::Leader { shards } else { 0 };
         duties.is_in_down_group |= state == State::Down;

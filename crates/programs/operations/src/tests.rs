@@ -99,6 +99,14 @@ fn lagging_replica_makes_the_other_hosts_unsafe_to_stop() {
 }
 
 #[test]
+fn host_that_is_not_ready_keeps_the_others_from_stopping_although_its_replicas_do_not_lag() {
+    let (view, mut survey) = (&mut View::default(), survey(1, 3));
+    survey.reports.get_mut(&id(3)).unwrap().ready = false;
+    check(view, survey, Severity::Warning, [Wait, Wait, Safe]);
+    assert_eq!(view.status.hosts[0].stop_reason, "another host is not ready");
+}
+
+#[test]
 fn hung_disks_count_as_missing_replicas_and_the_verdict_names_their_hosts() {
     for (hung, severity, stops) in
         [(3..=3, Severity::Warning, [Unsafe, Unsafe, Safe]), (1..=3, Severity::Critical, [Unsafe; 3])]
