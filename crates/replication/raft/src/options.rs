@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conclave_types::GroupId;
-use openraft::{Config, ConfigError, SnapshotPolicy};
+use openraft::{Config, ConfigError, SnapshotPolicy, StepDownPolicy};
 
 /// Maximum delay before the metadata group's leader tells its followers about a commit. The delay is short, because a
 /// host sees a change of the cluster table only after its own replica has applied the change.
@@ -168,6 +168,9 @@ impl RaftOptions {
             enable_leader_restore: Some(false),
             // openraft would take a resting leader for one without a quorum. The background task does this job instead.
             quorum_loss_probe_interval: None,
+            // The host hands over any group that the cluster table no longer gives it. openraft's task for that job
+            // would run on the followers for every append.
+            removed_leader_step_down: StepDownPolicy::Never,
             ..Config::default()
         }
         .validate()

@@ -8,7 +8,7 @@ use conclave_raft::{MembershipError, RaftOptions};
 use conclave_storage::MemoryEngine;
 use conclave_types::ReplicaId;
 
-use crate::harness::{Cluster, options_for_stable_leader, peer};
+use crate::harness::{Cluster, options_for_stable_leader, peer, propose};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn learner_can_replace_a_voter() {
@@ -32,6 +32,26 @@ async fn learner_can_replace_a_voter() {
     let last = cluster.propose("last").await;
     cluster.applied(4, last).await;
     assert_eq!(cluster.ledger(4), [(first, Bytes::from("first")), (last, Bytes::from("last"))]);
+}
+
+/// A replica can be elected while its removal is not committed yet, and then leads a group of which it is no member.
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_that_is_no_member_can_hand_over() {
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
+    let (leader, _) = cluster.leader().await;
+    let group = cluster.group(leader);
+    let others: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();
+    let voters: BTreeSet<_> = others.iter().copied().map(ReplicaId).collect();
+    group.change_members(voters.clone()).await.expect("all are known");
+    let first = propose(&group, "first").await.expect("it leads until it hands over");
+
+    // The successor sends nothing to a stranger, so the call itself never learns of its success.
+    let leaving = cluster.group(leader);
+    tokio::spawn(async move { leaving.transfer_leader_to(&voters).await });
+    let (successor, _) = cluster.wait_for_leader_among(&others).await;
+    let last = propose(&cluster.group(successor), "last").await.expect("the successor leads");
+    assert_eq!(cluster.ledger(successor), [(first, Bytes::from("first")), (last, Bytes::from("last"))]);
+    assert!(propose(&group, "late").await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]
