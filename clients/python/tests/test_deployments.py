@@ -102,10 +102,11 @@ def test_client_of_a_module_works_in_each_loop_and_after_a_fork(blocking_room):
     assert blocking_room.state.get("visits") == 23
 
 
-def test_plain_handler_keeps_leases_and_locks_while_it_blocks_the_loop(blocking_room):
+@pytest.mark.parametrize("source", ["room.queue('jobs')", "client.queue('jobs', rooms=ROOM)"], ids=["queue", "pool"])
+def test_plain_handler_keeps_leases_and_locks_while_it_blocks_the_loop(blocking_room, source):
     warnings = run_program(
         blocking_room,
-        """
+        f"""
         other = conclave.blocking.connect().room(ROOM)
         def block(job, tx):
             if job.data == "first":
@@ -118,7 +119,7 @@ def test_plain_handler_keeps_leases_and_locks_while_it_blocks_the_loop(blocking_
                 room = await client.room(ROOM)
                 await room.queue("jobs").send("first")
                 async with room.lock("held", ttl=3):
-                    await room.queue("jobs").work(block, lease=3, concurrency=2, limit=2)
+                    await {source}.work(block, lease=3, concurrency=2, limit=2)
         asyncio.run(main())
     """,
     )

@@ -64,7 +64,7 @@ class Native:
 
 
 class NativeCalls:
-    """Unary calls for the loop of renewals. With `grpc.aio`, that loop would wake for each event of the program's."""
+    """Calls for the loop of renewals. With `grpc.aio`, that loop would wake for each event of the program's."""
 
     def __init__(self, target: Target) -> None:
         self._target = target
@@ -82,7 +82,9 @@ class NativeCalls:
             call.cancel()
 
     async def open(self, path: str, request: bytes | None, metadata: Metadata) -> Stream:
-        raise AssertionError("renewals need no stream")
+        assert request is not None, "renewals only read streams"
+        call = self._channel.unary_stream(self._target.prefix + path)(request, metadata=metadata)
+        return _BlockingStream(call, self._target, set())
 
     async def close(self) -> None:
         self._channel.close()
@@ -109,6 +111,14 @@ class _Stream:
     def cancel(self) -> None:
         self._call.cancel()
         self._of_channel.discard(self)
+
+
+class _BlockingStream(_Stream):
+    """A stream of `NativeCalls`, such as the list of a pool's held deliveries. Each read waits in a thread."""
+
+    async def read(self) -> bytes | None:
+        with _translated_errors(self._target):
+            return await asyncio.to_thread(next, self._call, None)
 
 
 def _open_channel(api: Any, target: Target) -> Any:
