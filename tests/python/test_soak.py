@@ -2,9 +2,12 @@
 
 import math
 import os
+import re
 import subprocess
 import sys
+from datetime import UTC, datetime
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,6 +15,7 @@ SOAK = Path(__file__).parents[1] / "soak"
 sys.path.append(str(SOAK))
 from ledger import Ledger, Period
 from levels import CACHE, DISK, MEMORY, OPEN_FILES, Level
+from outcomes import STATES, check_steps
 
 READ = Period(10, 20)
 #: The minutes of the samples in a run of one hour.
@@ -86,7 +90,58 @@ def test_cache_may_grow_only_to_its_limit(most, is_growing):
     assert Level.of(CACHE, [min(8 * minute, most) for minute in MINUTES]).is_growing == is_growing
 
 
+def steps(name="value", **changes):
+    """Returns the steps of a job that is parked for its approval, with changes to one of them."""
+    seconds = {"nap": 1, "never": 2}
+    steps = {
+        name: SimpleNamespace(state=state, value="tea", time=datetime.fromtimestamp(seconds.get(name, 0), UTC))
+        for name, state in {**STATES, "approval": "open"}.items()
+    }
+    vars(steps[name]).update(changes)
+    return steps
+
+
+def test_job_whose_waits_have_ended_as_planned_passes():
+    check_steps(steps())
+
+
+@pytest.mark.parametrize(
+    ("name", "changes", "problem"),
+    [
+        ("fails", {"state": "complete"}, "have ended as"),
+        ("is-cancelled", {"state": "open"}, "have ended as"),
+        ("approval", {"state": "timed_out"}, "has not waited for its approval"),
+        ("returns", {"value": "coffee"}, "a child has returned"),
+        ("fails", {"time": datetime.fromtimestamp(0.5, UTC)}, "the wait nap has ended"),
+        ("never", {"time": datetime.fromtimestamp(1.5, UTC)}, "the wait never has ended"),
+    ],
+)
+def test_wait_that_ends_wrongly_or_early_fails(name, changes, problem):
+    with pytest.raises(AssertionError, match=problem):
+        check_steps(steps(name, **changes))
+
+
+def test_disk_is_thawed_when_the_run_is_killed(tmp_path):
+    script = """
+import os, pathlib, subprocess, disks
+with disks.thaw_guard(pathlib.Path.cwd()) as images:
+    os.environ[disks.LIST_VARIABLE] = str(images)
+    disks.Disk(pathlib.Path("data").absolute()).freeze()
+    subprocess.Popen(["sh", "-c", "touch data/file && echo written"])
+    os.kill(os.getpid(), 9)
+"""
+    command, variables = ["unshare", "--mount", sys.executable, "-B", "-c", script], {"PYTHONPATH": str(SOAK)}
+    done = subprocess.run(
+        command, cwd=tmp_path, env=os.environ | variables, stdout=subprocess.PIPE, timeout=60, check=False
+    )
+    assert (done.returncode, done.stdout) == (-9, b"written\n")
+
+
 def test_short_run_loses_nothing_and_its_backups_restore(tmp_path):
     options = ["--binary", os.environ["CONCLAVE_BIN"], "--minutes", "2", "--report", tmp_path / "soak.md"]
     subprocess.run([sys.executable, "-B", SOAK / "main.py", *options], check=True)
-    assert "- verdict: passed" in (tmp_path / "soak.md").read_text()
+    report = (tmp_path / "soak.md").read_text()
+    assert "- verdict: passed" in report
+    assert re.search(r"Hung disks of a leader: [1-9]", report)
+    for feature in ("trash", "waits"):
+        assert re.search(rf"^\| {feature} \|.*( [1-9]\d* \|){{3}}$", report, re.MULTILINE), f"{feature} is not verified"

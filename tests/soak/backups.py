@@ -4,8 +4,8 @@ import json
 import time
 from dataclasses import dataclass
 
+from faults import Faults
 from harness import Shell
-from kills import Kills
 from ledger import Period
 
 KEPT = 3
@@ -18,24 +18,24 @@ class Backup:
 
 
 class Backups:
-    def __init__(self, sh: Shell, kills: Kills) -> None:
+    def __init__(self, sh: Shell, faults: Faults) -> None:
         self.taken: list[Backup] = []
-        self.near_kills = 0
-        #: The errors of the backups that a kill has ended.
+        self.near_faults = 0
+        #: The errors of the backups that a fault has ended.
         self.interruptions: list[str] = []
         self._sh = sh
-        self._kills = kills
+        self._faults = faults
 
     def take(self) -> None:
         start = time.monotonic()
         done = self._sh.attempt("exec conclave backup create --verify 10 --output json")
-        is_disturbed = self._kills.has_disturbed(start)
+        is_disturbed = self._faults.has_disturbed(start)
         if done.returncode != 0:
-            assert is_disturbed, f"a backup has failed without a kill: {done.stderr}"
+            assert is_disturbed, f"a backup has failed without a fault: {done.stderr}"
             self.interruptions.append(done.stderr.strip())
             return
         self.taken.append(Backup(json.loads(done.stdout)["id"], Period(start, time.monotonic())))
-        self.near_kills += is_disturbed
+        self.near_faults += is_disturbed
         self._sh(f"exec conclave backup prune --keep-last {KEPT}")
 
     def take_last(self) -> Backup:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from disks import Disk
 from harness import Cluster, Node, Shell, free_address
 from harness.outside import Outside
 from harness.relay import Relay
@@ -16,6 +17,8 @@ SHARDS = 128
 #: Limit for a backup or a restore. A backup starts again whenever a host is killed.
 BACKUP_SECONDS = 240
 MODEL_TOKENS = {"prompt_tokens": 10, "completion_tokens": 5}
+#: Rooms of the project `default`. They are enough for each host to lead some.
+PROBE_ROOMS = [f"probe-{number}" for number in range(16)]
 HAS_ENGINE = "TEST_ENGINE" in os.environ
 
 
@@ -34,11 +37,15 @@ class Deployment:
         #: The SMTP address of each gateway, by its own address.
         self.smtp = {free_address(): free_address() for _ in range(2)}
 
-        cluster.start_hosts(3, SHARDS, **self._settings())
+        disks = [Disk(cluster.sh.folder / f"data-{number}") for number in range(3)]
+        cluster.start_hosts(len(disks), SHARDS, **self._settings())
+        self.disks = dict(zip(cluster.hosts, disks, strict=True))
         cluster.sh.variables |= self._engine_settings() if HAS_ENGINE else {}
         for address, smtp in self.smtp.items():
             cluster.add_gateway(f"--smtp-listen {smtp}", address)
         cluster.sh.variables["CONCLAVE_ADDRESS"] = f"http://{cluster.gateways[0].address}"
+        for room in PROBE_ROOMS:
+            cluster.sh(f"conclave rooms create {room}", CONCLAVE_TOKEN=cluster.token)
         workers = [cluster.add_worker() for _ in range(2)]
         self.table_servers = [cluster.add_table_server(f"--tables-cache cache-{number}") for number in range(2)]
         self.nodes = [*cluster.hosts, *cluster.gateways, *workers, *self.table_servers]
@@ -48,11 +55,10 @@ class Deployment:
         if HAS_ENGINE:
             self.folders["container mounts"] = cluster.sh.folder / "mounts"
 
-    def create_project(self, name: str) -> str:
+    def create_project(self, name: str, trash_period: str) -> str:
         """Returns its API key. The quota is far above the load, but makes the gateways count."""
         self.cluster.sh(f"conclave projects create {name}")
-        # With its default period, the trash would grow for the whole run.
-        self.cluster.sh(f"conclave projects update {name} --trash-period 10s")
+        self.cluster.sh(f"conclave projects update {name} --trash-period {trash_period}")
         self.cluster.sh(f"conclave quota set --project {name} --rooms 1000 --stored-bytes 5GiB")
         return self.cluster.sh(f"conclave keys create --project {name} --format meshagent")
 

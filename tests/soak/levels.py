@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from statistics import fmean, median
 
-#: The share of the time without kills that is not judged.
+#: The share of the time without faults that is not judged.
 WARM_UP_SHARE = 0.3
 #: Sessions and the stored results for retries pile up for ten minutes.
 MIN_WARM_UP_SECONDS = 660
@@ -37,7 +37,7 @@ class Level:
 
     @classmethod
     def of(cls, resource: Resource, samples: Sequence[float]) -> Level:
-        """Takes at least two samples, from the time without kills and at equal intervals."""
+        """Takes at least two samples, from the time without faults and at equal intervals."""
         judged = samples[int(len(samples) * WARM_UP_SHARE) :]
         half = len(judged) // 2
         return cls(resource, resource.average(judged[:half]), resource.average(judged[-half:]))

@@ -8,8 +8,8 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from faults import Faults
 from feature import Feature
-from kills import Kills
 from project import is_unavailability
 
 STEP_SECONDS = 150
@@ -33,14 +33,14 @@ class Failures(list[str]):
 
 
 class Load:
-    def __init__(self, feature: Feature, kills: Kills, failures: Failures) -> None:
+    def __init__(self, feature: Feature, faults: Faults, failures: Failures) -> None:
         self.feature = feature
         self.name = f"{feature.name} of {feature.project.name}"
         self.acknowledged = 0
         #: Steps with an unknown outcome, by their error.
         self.unavailable: Counter[str] = Counter()
         self.slowest_seconds = 0.0
-        self._kills = kills
+        self._faults = faults
         self._failures = failures
 
     async def run(self, stop: asyncio.Event) -> None:
@@ -67,7 +67,7 @@ class Load:
                 await self.feature.step()
             self.acknowledged += 1
         except Exception as error:
-            if not (is_unavailability(error) and self._kills.has_disturbed(start)):
+            if not (is_unavailability(error) and self._faults.has_disturbed(start)):
                 raise
             self.unavailable[type(error).__name__] += 1
 

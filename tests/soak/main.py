@@ -9,8 +9,10 @@ import sys
 import tempfile
 from pathlib import Path
 
+import disks
+
 ROOT = Path(__file__).resolve().parents[2]
-#: Time for the start, the last kills and the restores.
+#: Time for the start, the last faults and the restores.
 EXTRA_SECONDS = 600
 UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
@@ -34,7 +36,10 @@ def run(arguments: argparse.Namespace, folder: Path) -> int:
     command = ["setpriv", "--pdeathsig", "KILL", *enclosure(), *inner]
     limit = arguments.minutes * 60 + EXTRA_SECONDS
     try:
-        return subprocess.run(command, env=variables, stdin=subprocess.DEVNULL, timeout=limit, check=False).returncode
+        with disks.thaw_guard(folder) as images:
+            variables[disks.LIST_VARIABLE] = str(images)
+            done = subprocess.run(command, env=variables, stdin=subprocess.DEVNULL, timeout=limit, check=False)
+        return done.returncode
     except subprocess.TimeoutExpired:
         print(f"the run did not end within {limit:.0f} s", file=sys.stderr)
         return 1

@@ -11,6 +11,7 @@ from pathlib import Path
 from backups import Backups
 from deployment import HAS_ENGINE
 from levels import MIN_WARM_UP_SECONDS, WARM_UP_SHARE, Level
+
 from load import Failures, Load
 
 #: The share of its planned steps that each feature must get acknowledged in each project.
@@ -25,6 +26,8 @@ class Results:
         self.failures = Failures()
         self.loads: list[Load] = []
         self.kills: Counter[str] = Counter()
+        #: For each hang of a disk, the seconds until all rooms took writes again.
+        self.hangs: list[float] = []
         self.levels: list[tuple[str, Level]] = []
         #: The number of things that had to be there, by cluster and feature.
         self.verified: dict[str, Counter[str]] = defaultdict(Counter)
@@ -34,9 +37,10 @@ class Results:
         self._start = time.monotonic()
 
     def add_backups(self, backups: Backups) -> None:
-        self._backups = f"{len(backups.taken)} backups were taken under load, {backups.near_kills} of them amid kills."
-        self._backups += f" Kills ended {len(backups.interruptions)} more."
-        if len(backups.taken) < MIN_BACKUPS or not backups.near_kills:
+        taken = len(backups.taken)
+        self._backups = f"{taken} backups were taken under load, {backups.near_faults} of them amid faults."
+        self._backups += f" Faults ended {len(backups.interruptions)} more."
+        if taken < MIN_BACKUPS or not backups.near_faults:
             self.failures.note(f"not enough evidence: {self._backups}")
 
     def judge(self, logs: Iterable[Path]) -> None:
@@ -50,6 +54,8 @@ class Results:
                 note(f"not enough evidence: {load.name} has {load.acknowledged} acknowledged steps")
         if spared := [name for name, count in self.kills.items() if not count]:
             note(f"not enough evidence: {', '.join(spared)} never killed")
+        if not self.hangs:
+            note("not enough evidence: no disk has hung")
         for owner, level in self.levels:
             if self._judges_levels() and level.is_growing:
                 note(f"{owner} does not level off: {level.resource.name} from {level.earlier:.1f} to {level.later:.1f}")
@@ -77,8 +83,12 @@ class Results:
     def _summary(self) -> str:
         kills = ", ".join(f"{name} {count}" for name, count in self.kills.items())
         lines = [f"{sum(load.acknowledged for load in self.loads)} steps were acknowledged."]
-        lines += [f"There were {self.kills.total()} kills: {kills}.", self._backups]
-        lines += [f"Between the kills, the cluster, the object store and the clients used {self.cores:.2f} cores."]
+        lines += [f"There were {self.kills.total()} kills: {kills}."]
+        if self.hangs:
+            pause = f"all rooms took writes again after at most {max(self.hangs):.1f} s"
+            lines += [f"Hung disks of a leader: {len(self.hangs)}; {pause}."]
+        lines += [self._backups]
+        lines += [f"Between the faults, the cluster, the object store and the clients used {self.cores:.2f} cores."]
         if not HAS_ENGINE:
             lines.append("The machine has no Docker, so containers and services were left out.")
         return "\n".join(lines)
@@ -95,7 +105,7 @@ class Results:
 
     def _levels(self) -> str:
         minutes = self.calm_seconds * (1 - WARM_UP_SHARE) / 120
-        text = f"These are the averages of the last two periods of {minutes:.1f} minutes without kills."
+        text = f"These are the averages of the last two periods of {minutes:.1f} minutes without faults."
         if not self._judges_levels():
             text += "\nThe run was too short for them to count in the verdict."
         rows = []

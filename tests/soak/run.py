@@ -10,23 +10,25 @@ from pathlib import Path
 import processes
 from backups import Backups
 from deployment import Deployment
+from faults import Faults
 from harness import Node
-from kills import Kills
 from ledger import Period
-from load import STEP_SECONDS, Failures, Load, is_set_within
 from project import Project
 from report import Results
 from samples import Samples
 
 from features import FEATURES
+from load import STEP_SECONDS, Failures, Load, is_set_within
 
 PROJECTS = ("red", "green", "blue")
-#: The share of the run that each of the two phases with kills takes.
-KILLS_SHARE = 1 / 6
+#: The share of the run that each of the two phases with faults takes.
+FAULTS_SHARE = 1 / 6
+#: With its default period, the trash would grow for the whole run.
+TRASH_PERIOD = "10s"
 SAMPLE_SECONDS = 10
 BACKUP_PAUSE_SECONDS = 20
 #: Enough for all HTTP and SMTP requests to wait at once.
-THREADS = 64
+THREADS = 80
 
 
 class Soak:
@@ -35,12 +37,12 @@ class Soak:
         self._results = results
         self._failures: Failures = results.failures
         self._deployment = Deployment(folder)
-        self._keys = {name: self._deployment.create_project(name) for name in PROJECTS}
-        self._kills = Kills(self._deployment)
-        self._backups = Backups(self._deployment.cluster.sh, self._kills)
+        self._keys = {name: self._deployment.create_project(name, TRASH_PERIOD) for name in PROJECTS}
+        self._faults = Faults(self._deployment)
+        self._backups = Backups(self._deployment.cluster.sh, self._faults)
         self._projects: list[Project] = []
         self._start = time.monotonic()
-        results.kills = self._kills.counts
+        results.kills, results.hangs = self._faults.kills, self._faults.hangs
 
     async def run(self) -> None:
         asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(THREADS))
@@ -63,7 +65,7 @@ class Soak:
         for project in projects:
             await project.client
         for index, kind in enumerate(FEATURES):
-            load = Load(kind(projects[(number + index) % 2], self._deployment), self._kills, self._failures)
+            load = Load(kind(projects[(number + index) % 2], self._deployment), self._faults, self._failures)
             with self._failures.noting(f"preparing {load.name}"):
                 await asyncio.wait_for(load.feature.prepare(), STEP_SECONDS)
                 self._results.loads.append(load)
@@ -73,26 +75,26 @@ class Soak:
         self._start = time.monotonic()
         running = asyncio.gather(self._back_up(stop), *(load.run(stop) for load in self._results.loads))
         try:
-            await self._kill_until(seconds * KILLS_SHARE, kills_of_each=0)
-            await self._sample_for(seconds * (1 - 2 * KILLS_SHARE))
-            await self._kill_until(seconds, kills_of_each=1)
+            await self._disturb_until(seconds * FAULTS_SHARE, kills_of_each=0)
+            await self._sample_for(seconds * (1 - 2 * FAULTS_SHARE))
+            await self._disturb_until(seconds, kills_of_each=1)
         finally:
             stop.set()
             await running
 
-    async def _kill_until(self, seconds: float, kills_of_each: int) -> None:
-        while time.monotonic() < self._start + seconds or min(self._kills.counts.values()) < kills_of_each:
-            self._progress(f"{await self._kills.kill_next()} was killed, and serves again")
+    async def _disturb_until(self, seconds: float, kills_of_each: int) -> None:
+        while time.monotonic() < self._start + seconds or min(self._faults.kills.values()) < kills_of_each:
+            self._progress(await self._faults.inject_next())
 
     async def _sample_for(self, seconds: float) -> None:
         samples, start, cpu_seconds = Samples(self._deployment), time.monotonic(), processes.cpu_seconds()
         for number in range(1, max(2, int(seconds / SAMPLE_SECONDS)) + 1):
             await asyncio.sleep(start + number * SAMPLE_SECONDS - time.monotonic())
-            self._kills.check_alive()
+            self._faults.check_alive()
             await asyncio.to_thread(samples.take)
             samples.save(self._folder / "samples.csv")
             if number % 6 == 0:
-                self._progress("no kills")
+                self._progress("no faults")
         self._results.calm_seconds = time.monotonic() - start
         self._results.cores = (processes.cpu_seconds() - cpu_seconds) / self._results.calm_seconds
         self._results.levels = samples.levels()
@@ -123,7 +125,7 @@ class Soak:
         await asyncio.gather(*tasks, return_exceptions=True)
         for project in self._projects:
             await project.client.close()
-        self._kills.check_alive()
+        self._faults.check_alive()
         self._deployment.cluster.stop()
 
     def _progress(self, event: str) -> None:

@@ -64,8 +64,10 @@ fn every_file_is_listed() -> Result<()> {
 pub fn run_file(path: &str) {
     let file = folder().join(path);
     let within = Duration::from_secs(700);
+    // The soak test freezes disk images.
+    let needs: &[Need] = if path == "test_soak.py" { &[Need::Isolation, Need::Images] } else { &[Need::Isolation] };
     match std::env::var("CONCLAVE_PYTHON_LIBRARY").context("pytest is not installed (cargo xtask test does)") {
-        Ok(packages) => enclosed(&[Need::Isolation], within, || pytest(format!("{packages}/venv/bin/python3"), &file)),
+        Ok(packages) => enclosed(needs, within, || pytest(format!("{packages}/venv/bin/python3"), &file)),
         Err(lack) => report_skipped(&test_name(), &lack),
     }
 }

@@ -35,7 +35,9 @@ from .services import Services
 from .state import State
 from .streams import Streams
 from .tables import Tables
+from .trash import Trash
 from .usage import Usage
+from .waits import Waits
 from .webhooks import Webhooks
 
 FEATURES: list[Callable[[Project, Deployment], Feature]] = [
@@ -66,7 +68,9 @@ FEATURES: list[Callable[[Project, Deployment], Feature]] = [
     State,
     Streams,
     Tables,
+    Trash,
     Usage,
+    Waits,
     Webhooks,
     *([Containers, Services] if HAS_ENGINE else []),
 ]

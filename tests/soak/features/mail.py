@@ -4,7 +4,7 @@ import asyncio
 import json
 import smtplib
 
-from feature import Queued
+from feature import Queued, eventually
 from project import Unavailable
 
 from conclave import v1
@@ -33,10 +33,15 @@ class Mail(Queued):
         return str(json.loads(body)["text"]).strip()
 
     async def delete(self, number: int, value: str) -> None:
-        await super().delete(number, value)
+        """The item takes its file along."""
         path = json.loads(self.items[value].content.body)["file"]
         assert value.encode() in await self.room.files.read(path), f"{path} is damaged"
-        await self.room.files.delete(path)
+        await super().delete(number, value)
+
+        async def is_gone() -> bool:
+            return not [file async for file in self.room.files.list(path)]
+
+        await eventually(f"the deletion of {path}", is_gone)
 
     def _submit(self, value: str) -> None:
         try:

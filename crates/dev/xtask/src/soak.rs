@@ -15,7 +15,7 @@ const DEFAULT_MINUTES: u32 = 60;
 pub fn run(arguments: &[String]) -> Result<ExitCode> {
     let minutes = parse_minutes(arguments)?;
     let binary = binary()?;
-    setup::only(&["iproute2", "iptables", "python3-venv", "docker.io", "busybox-static"])?;
+    setup::only(&["iproute2", "iptables", "e2fsprogs", "python3-venv", "docker.io", "busybox-static"])?;
     let (root, tools) = (checkout::root()?, cargo::tools_folder()?);
     let packages = PYTHON_LIBRARY.installed(&root, &tools)?;
 
