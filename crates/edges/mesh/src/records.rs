@@ -88,6 +88,8 @@ keys! {
     closed "closed/";
     /// The text of an agent's launch prompt, keyed by the agent's name.
     prompt "prompts/";
+    /// Marks an agent whose removal has passed its etag check and has not ended. Such an agent cannot be edited.
+    removal "removals/";
     /// The text of an agent's note. The key ends in `AGENT/KEY`.
     note "memory/";
     /// The plain text of an entry of the scratchpad, stored under the entry's key. The entry's `by` header names the

@@ -102,6 +102,10 @@ async fn edit_agent(meshwork: &Meshwork, arguments: &Arguments) -> Result<Answer
         if role != agent.value.role || prompt != old_prompt.as_deref() {
             // A retry changes nothing, and so does not get here.
             etags::check(arguments.if_etag(), || Some(etags::of_agent(&agent.value.role, old_prompt.as_deref())))?;
+            if meshwork.room.get::<bool>(&key::removal(name)).await?.is_some() {
+                return Err(Error::new(Code::AgentUnknown, "the agent is being removed; add it again afterwards"));
+            }
+            transaction.require(&key::removal(name), 0);
             transaction.require(&key::agent(name), agent.revision);
             transaction.put(&key::agent(name), &Agent { role: role.to_owned() });
             if let Some(prompt) = prompt {

@@ -1,5 +1,7 @@
 //! Removes agents, links and meshworks. Each removal is harmless to repeat, and a repetition completes it.
 
+use std::time::Duration;
+
 use conclave_proto::v1::DeleteRoomRequest;
 use serde_json::json;
 
@@ -13,10 +15,15 @@ use crate::names;
 use crate::records::key;
 use crate::transaction::Transaction;
 
+/// Time for which a removal that was interrupted keeps its agent from being edited.
+const REMOVAL_TTL: Duration = Duration::from_mins(1);
+
 /// Removes an agent with its invites, guests, notes and inbox. The upkeep then offers its tasks to the others.
 pub(super) async fn agent(meshwork: &Meshwork, name: &str, etag: Option<&str>) -> Result<Answer> {
     names::check("name", name)?;
-    checked_revision(meshwork, name, etag).await?;
+    if etag.is_some() {
+        meshwork.change(|| plan_mark(meshwork, name, etag)).await?;
+    }
     // The keys end first. Otherwise they would open a later agent of the same name.
     invites::revoke_open_invites_of(meshwork, name).await?;
     let guests: Vec<String> = meshwork.read(|board| {
@@ -39,6 +46,16 @@ async fn checked_revision(meshwork: &Meshwork, name: &str, etag: Option<&str>) -
     Ok(Some(agent.revision))
 }
 
+/// Keeps the agent from being edited. An edit would otherwise make the removal fail after it has revoked the guests.
+async fn plan_mark(meshwork: &Meshwork, name: &str, etag: Option<&str>) -> Result<(Transaction, ())> {
+    let mut transaction = Transaction::default();
+    if let Some(revision) = checked_revision(meshwork, name, etag).await? {
+        transaction.require(&key::agent(name), revision);
+        transaction.put_with_ttl(&key::removal(name), &true, REMOVAL_TTL);
+    }
+    Ok((transaction, ()))
+}
+
 async fn plan_removal(meshwork: &Meshwork, name: &str, etag: Option<&str>) -> Result<(Transaction, bool)> {
     let mut transaction = Transaction::default();
     let Some(revision) = checked_revision(meshwork, name, etag).await? else {
@@ -53,6 +70,7 @@ async fn plan_removal(meshwork: &Meshwork, name: &str, etag: Option<&str>) -> Re
         transaction.delete(&format!("{notes}{}", note.key));
     }
     for key in [
+        key::removal(name),
         key::prompt(name),
         key::receipt(format!("{name}/last")),
         key::live(name),

@@ -1,5 +1,7 @@
 //! Changes a team's records only in the state that a person has read.
 
+use std::time::Duration;
+
 use super::*;
 
 impl Team {
@@ -70,6 +72,27 @@ async fn agent_is_edited_and_removed_only_as_it_was_read() -> Result<()> {
     assert_eq!(team.ask_if("DELETE agents/a?", Value::Null, &stale).await?.0, 409);
     assert_eq!(team.get("invites").await?["invites"][0]["state"], "open");
     team.needs_etag("agents/a", &stale, "DELETE agents/a?", Value::Null).await.map(drop)
+}
+
+#[tokio::test]
+async fn removal_that_has_revoked_an_invite_is_not_stopped_by_an_edit() -> Result<()> {
+    let team = Team::start(&["a"]).await?;
+    for _ in 0..20 {
+        team.must("POST invites", json!({"agent": "a"})).await?;
+    }
+    let etag = team.record("agents/a").await?["etag"].take();
+    let edit = async {
+        while !team.get("invites").await?.to_string().contains("revoked") {
+            // The paused clock moves only while all tasks wait.
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        team.ask(&team.key, "PATCH agents/a", json!({"role": "rests"})).await
+    };
+    let ((status, answer), (_, refusal)) = tokio::try_join!(team.ask_if("DELETE agents/a?", Value::Null, &etag), edit)?;
+    assert_eq!(status, 200, "{answer}");
+    assert!(refusal.to_string().contains("is being removed"), "{refusal}");
+    team.must("POST agents", json!({"name": "a", "role": "begins anew"})).await?;
+    team.must("PATCH agents/a", json!({"role": "rests"})).await.map(drop)
 }
 
 #[tokio::test]
