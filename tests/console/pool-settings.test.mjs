@@ -9,6 +9,7 @@ const ada = await desk.person("Ada");
 const { raw } = ada;
 const page = await ada.open("pools", { viewport: { width: 1280, height: 800 } });
 const card = page.getByRole("region", { name: "Settings and limits" });
+const conflict = page.getByRole("group", { name: "Conflict" });
 const name = "pools/agent";
 
 async function stored() {
@@ -86,15 +87,17 @@ test("another person's change is neither overwritten nor deleted unseen", async 
     await raw.configurePool({ name, settings: { concurrency: 7 } });
     for (let presses = 0; presses < 2; presses++) {
         await field(dialog(page), "Jobs at once").press("Enter");
-        await see(dialog(page), "has changed since you last saw it", "9 → 7");
+        await see(dialog(page), "has changed since you last saw it");
+        await see(conflict, "Jobs at once", "9 → 7");
     }
+    await look(page, "pool-conflict");
     await page.keyboard.press("Escape");
     await see(card, /^7$/);
     await press(page, "Delete settings…");
     await see(dialog(page), "jobs at once (7)");
     await raw.configurePool({ name, settings: { perGroup: 3 } });
     await press(dialog(page), "Delete settings");
-    await see(dialog(page), "Per group", "Delete settings anyway");
+    await see(conflict, "Jobs at once per group", "Delete settings anyway");
     assert.deepEqual(await stored(), [7, 3, 50, 0, null, 250]);
     await page.keyboard.press("Escape");
     await see(card, /^3$/);

@@ -162,6 +162,21 @@ test("saving the period keeps the bound, and a project without a trash says that
     await owner.close();
 });
 
+test("an operator gives the trash's size with a unit, and a conflict shows it with one", async () => {
+    const operator = await (await shop.operator()).open("trash", { viewport: { width: 1280, height: 800 } });
+    await press(operator, "Edit…");
+    await see(dialog(operator), "with a unit such as MiB");
+    await field(dialog(operator), "Largest size").fill("1.5 GB");
+    await cluster.sh("conclave projects update trash --trash-max-bytes 2GiB");
+    await press(dialog(operator), "Save");
+    await see(operator.getByRole("group", { name: "Conflict" }), "Largest size", "3 GiB → 2 GiB");
+    await look(operator, "trash-size");
+    await submit(operator, "Overwrite");
+    const { settings } = (await shop.raw.getProject({ name: "projects/trash" })).project;
+    assert.equal(settings.trashMaxBytes, 1_500_000_000n);
+    await operator.close();
+});
+
 test("an operator locks a project, brings one back, and purges it", async () => {
     const operator = await open(`${cluster.url}/console/p/default/trash#token=${cluster.operatorKey}`);
     for (const verb of ["Lock", "Unlock"]) {

@@ -3,7 +3,7 @@
 import { ConclaveError } from "conclave-client";
 import { type MouseEvent, type ReactNode, useEffect, useRef, useState } from "react";
 
-import { differences, hasChanged, isEqual, lacksEtag } from "../data/changes";
+import { type FieldLabels, differences, hasChanged, isEqual, lacksEtag } from "../data/changes";
 import { Action, type ActionProps } from "./Action";
 import { Button } from "./Button";
 import { Facts, Section } from "./Card";
@@ -12,7 +12,10 @@ import { isSecondClick, settling } from "./write";
 /** The etag of a quota, provider, pool or team's record that must not exist yet. */
 export const ABSENT = "-";
 
-type Look = Omit<ActionProps, "run" | "direct" | "notice" | "writes">;
+type Look = Omit<ActionProps, "run" | "direct" | "notice" | "writes"> & {
+    /** Names the record's fields in a conflict. Default: their names in the API. */
+    labels?: FieldLabels;
+};
 type Read<T> = () => Promise<T | undefined>;
 
 export interface ChangeProps<T> extends Look {
@@ -26,8 +29,8 @@ export interface ChangeProps<T> extends Look {
 
 /** An `Action` on a record as a whole, such as its deletion. */
 export function Change<T>(props: ChangeProps<T>) {
-    const { record, read, run, onOpen, ...look } = props;
-    const guard = useGuard(record);
+    const { record, read, run, onOpen, labels, ...look } = props;
+    const guard = useGuard(record, labels);
     const verb = look.submit ?? look.label.replace(/…$/, "");
     const runOnRecord = (seen: T | undefined) => {
         if (seen === undefined) throw new ConclaveError("it does not exist", { code: "NOT_FOUND" });
@@ -88,9 +91,21 @@ interface EditProps<T, Draft> extends Omit<Look, "command" | "children"> {
 
 /** A form that starts from the stored record. Without a change, it writes nothing. */
 export function Edit<T, Draft extends object>(props: EditProps<T, Draft>) {
-    const { record, identity, read, draftOf, save, command, creates, savesUnchanged, onOpen, children, ...look } =
-        props;
-    const guard = useGuard(record);
+    const {
+        record,
+        identity,
+        read,
+        draftOf,
+        save,
+        command,
+        creates,
+        savesUnchanged,
+        onOpen,
+        children,
+        labels,
+        ...look
+    } = props;
+    const guard = useGuard(record, labels);
     const seen = guard.seen as T;
     const [edits, setEdits] = useState<Partial<Draft>>({});
     useEffect(() => guard.open(), [identity]);
@@ -137,7 +152,7 @@ export function Edit<T, Draft extends object>(props: EditProps<T, Draft>) {
 }
 
 /** Remembers the record that a dialog has opened with, and shows the conflict if the server refuses its etag. */
-function useGuard<T>(record: T | undefined) {
+function useGuard<T>(record: T | undefined, labels?: FieldLabels) {
     const [seen, setSeen] = useState(record);
     const [conflict, setConflict] = useState<{ now: T | undefined }>();
     const state = useRef({
@@ -183,7 +198,7 @@ function useGuard<T>(record: T | undefined) {
         conflict && (
             <div className="stack" role="group" aria-label="Conflict">
                 <Section title={conflict.now === undefined ? "It no longer exists" : "Changed meanwhile"}>
-                    {conflict.now !== undefined && <Facts facts={differences(seen, conflict.now)} />}
+                    {conflict.now !== undefined && <Facts facts={differences(seen, conflict.now, labels)} />}
                 </Section>
                 {verb && (
                     <div className="inline wrap">

@@ -64,6 +64,7 @@ export function Quotas({ read }: { read: Read<ResponseOf<"listQuotas">> }) {
                 loses={`The limits of “${titleOf(subject)}” no longer apply.`}
                 command={projectCli("quota delete", flagOf(subject))}
                 record={quota}
+                labels={OF_PROJECT}
                 read={() => readQuota(projectName(), subject)}
                 run={({ etag }) => raw.deleteQuota({ parent: projectName(), subject, etag })}
             />
@@ -173,6 +174,7 @@ function quotaForm(
     };
     return {
         creates: true,
+        labels: OF_PROJECT,
         done: "Quota saved",
         read: () => readQuota(parent, subject),
         draftOf: (quota: Quota | undefined) => limitTexts(OF_PROJECT, quota),

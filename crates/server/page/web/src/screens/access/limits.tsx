@@ -10,6 +10,7 @@ export type Amounts<Key extends string> = Partial<Record<Key, bigint>>;
 /** Share of a limit from which the console warns. */
 export const NEAR = 0.8;
 const UNITS = ["", "KiB", "MiB", "GiB", "TiB", "PiB"];
+const SIZE_HINT = "In bytes, or with a unit such as MiB or GB.";
 
 const isSize = (key: string) => key.endsWith("Bytes");
 export const shareOf = (used: bigint, limit: bigint) => (limit > 0n ? Number(used) / Number(limit) : 1);
@@ -42,7 +43,14 @@ export function limitFields<Key extends string>(
     unset?: string,
 ) {
     return (Object.keys(labels) as Key[]).map((key) => (
-        <TextField key={key} label={labels[key]!} required={!unset} placeholder={unset} {...bind(key)} />
+        <TextField
+            key={key}
+            label={labels[key]!}
+            hint={isSize(key) && SIZE_HINT}
+            required={!unset}
+            placeholder={unset}
+            {...bind(key)}
+        />
     ));
 }
 

@@ -11,6 +11,7 @@ import { ABSENT, Change, type Changes, Edit, TextField } from "../../ui";
 import { FIELDS, type Field, describe, parse, storedIn, textOf } from "./settings";
 
 const SCOPE = "manage=pools";
+const LABELS = Object.fromEntries(FIELDS.map(({ key, label }) => [key, label]));
 
 type Draft = Record<Field["key"] | "name", string>;
 type PoolChanges = Changes<PoolSettings | undefined, Draft>;
@@ -65,6 +66,7 @@ export function EditSettings({ settings }: { settings?: PoolSettings }): ReactNo
             scope={SCOPE}
             record={settings}
             read={read}
+            labels={LABELS}
             draftOf={draftOf}
             save={(changes) => save(changes).then(() => settings || setParams({ pool: changes.draft.name }))}
             command={commandOf}
@@ -114,6 +116,7 @@ export function DeleteSettings({ settings }: { settings: PoolSettings }): ReactN
             command={cli("pools", "reset", operands(shortName(name)))}
             record={settings}
             read={() => readSettings(name)}
+            labels={LABELS}
             run={({ etag }) => raw.deletePoolSettings({ name, etag })}
             done="Deleted"
         />

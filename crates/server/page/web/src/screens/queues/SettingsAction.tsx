@@ -20,6 +20,7 @@ const NUMBERS = [
     { field: "retention", kind: "seconds", label: "Retention in seconds (0: for ever)", initial: 0 },
     { field: "deduplicationWindow", kind: "seconds", label: "Deduplication in seconds", initial: 300 },
 ] as const;
+const LABELS = Object.fromEntries(NUMBERS.map(({ field, label }) => [field, label.replace(/ (in seconds|\().*/, "")]));
 const OVERFLOWS = [
     { id: "reject", label: "Refuse new items" },
     { id: "drop-oldest", label: "Drop the oldest items" },
@@ -32,7 +33,11 @@ type QueueChanges = Changes<Stored | undefined, Draft>;
 /** Returns the properties of a `Change` or `Edit` for a queue, whose counts are no part of a conflict. */
 export function storedSettings(queue: Queue) {
     const only = ({ settings, etag }: Queue): Stored => ({ settings, etag });
-    return { record: only(queue), read: async () => only((await raw.getQueue({ name: queue.name })).queue!) };
+    return {
+        record: only(queue),
+        labels: LABELS,
+        read: async () => only((await raw.getQueue({ name: queue.name })).queue!),
+    };
 }
 
 function draftOf(name: string, settings: QueueSettings | undefined): Draft {
@@ -68,6 +73,7 @@ export function SettingsAction({ queue }: { queue?: Queue }) {
             scope={queue ? `queues.send=${name}` : "queues.send"}
             record={stored?.record}
             read={stored?.read}
+            labels={LABELS}
             draftOf={(seen) => draftOf(name, seen?.settings)}
             save={save}
             command={command}

@@ -41,6 +41,7 @@ export function StateLimits() {
         <Edit
             {...EDIT}
             title="Limits of state"
+            labels={STATE}
             record={storedLimits(read.data)}
             read={async () => storedLimits(await raw.describeState({ parent }))}
             draftOf={({ limits }) => limitTexts(STATE, limits)}
@@ -81,6 +82,7 @@ export function FileLimits() {
         <Edit
             {...EDIT}
             title="Limits of files"
+            labels={FILES}
             record={storedLimits(read.data)}
             read={async () => storedLimits(await raw.describeFiles({ parent }))}
             draftOf={({ limits }) => limitTexts(FILES, limits)}
@@ -139,6 +141,7 @@ export function Retention({ read }: { read: Read<ResponseOf<"getRoom">> }) {
         <Edit
             {...EDIT}
             title="Messages kept"
+            labels={{ ...MESSAGES, maxBytes: MESSAGES.maxMessageBytes, maxAge: "Age" }}
             record={read.data.room}
             read={async () => (await raw.getRoom({ name: parent })).room}
             draftOf={retentionDraft}

@@ -9,7 +9,8 @@ import { POLLED, projectName } from "../access/grants";
 import { changedLimits, limitFields, limitFlags, limitTexts } from "../access/limits";
 
 const PERIODS_IN_MS = [0, 1, 7, 30, 90, 366].map((days) => String(days * 86_400_000));
-const BOUND = { trashMaxBytes: "Bound" };
+const BOUND = { trashMaxBytes: "Largest size" };
+const LABELS = { ...BOUND, trashPeriod: "Keep deletions for" };
 
 export function Protection() {
     const name = projectName();
@@ -31,6 +32,7 @@ export function Protection() {
                 command={cli("projects", verb.toLowerCase(), project)}
                 record={stored}
                 read={readProject}
+                labels={LABELS}
                 run={({ etag }) =>
                     raw.updateProject({ name, etag, settings: { locked: !locked }, updateMask: { paths: ["locked"] } })
                 }
@@ -39,7 +41,7 @@ export function Protection() {
             </Change>
         </>
     );
-    const bound = trashMaxBytes === undefined ? "the default bound" : formatBytes(trashMaxBytes);
+    const bound = trashMaxBytes === undefined ? "the default size" : formatBytes(trashMaxBytes);
     return (
         <Banner
             tone={isOff ? "warn" : "accent"}
@@ -98,6 +100,7 @@ function EditTrash({ stored }: { stored: Project }) {
             done="Saved"
             record={stored}
             read={readProject}
+            labels={LABELS}
             draftOf={draftOf}
             command={commandOf}
             save={save}
@@ -105,7 +108,7 @@ function EditTrash({ stored }: { stored: Project }) {
             {(form) => (
                 <>
                     <Select
-                        label="Keep deletions for"
+                        label={LABELS.trashPeriod}
                         hint="Applies to later deletions."
                         options={periods(form.seen)}
                         {...form.bind("period")}
@@ -113,8 +116,8 @@ function EditTrash({ stored }: { stored: Project }) {
                     {can("operator") && limitFields(BOUND, form, "The default")}
                     <div className="muted">
                         {can("operator")
-                            ? "A lower bound erases the oldest entries for good."
-                            : "Only an operator changes the bound."}
+                            ? "A smaller size erases the oldest entries for good."
+                            : "Only an operator changes the largest size."}
                     </div>
                 </>
             )}
