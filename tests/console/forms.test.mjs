@@ -1,14 +1,13 @@
-// The rules for all forms and buttons. The tests find those by themselves, so a new one is covered without a list.
+// The rules for all forms. The tests find those by themselves, so a new one is covered without a list.
 
-import { buttonOf, findActions, settled, visit, watchCalls } from "./forms/crawl.mjs";
+import { WATCHED, findActions, visit } from "./forms/crawl.mjs";
+import { changeOneField, each, fillRequired, openDialog, submitButton } from "./forms/dialogs.mjs";
 import { createRecords } from "./forms/records.mjs";
-import { api, assert, faults, getOption, press, project, see, test, until } from "./rig.mjs";
+import { api, assert, press, project, see, test, until } from "./rig.mjs";
 import { dialog, field, panel, submit } from "./steps.mjs";
 
 /** Destructive actions that have no stored record to compare: they name something that never changes, or run SQL. */
 const UNCONDITIONAL = /^(Revoke|Rotate|Purge|Run as write|Cancel job|End…|Delete team)|queues\/jobs .*Delete/;
-/** Actions that change nothing, or whose call takes the room's session, which `watchCalls` does not see. */
-const UNCOUNTED = /Export|Upload|Signed link|View as/;
 
 const site = await project("forms");
 const owner = await site.operator();
@@ -16,88 +15,12 @@ const { raw } = owner;
 const NOTES = "rooms/lab/documents/notes";
 const typeInNotes = (insert) => raw.editText({ name: NOTES, root: "text", edits: [{ insert }] });
 const { readAll, changeAll } = await createRecords(owner, "projects/forms");
-const readingMethods = Object.values(api)
-    .flatMap((part) => (part?.kind === "service" ? part.methods : []))
-    .filter((method) => getOption(method, api.rules).effect === api.MethodRules_Effect.READ)
-    .map(({ name }) => name);
-const page = await owner.open("", { prepare: (page) => page.addInitScript(watchCalls, readingMethods) });
+const page = await owner.open("", WATCHED);
 let interference;
 await page.exposeFunction("interfere", async () => void (await interference()));
-await page.getByRole("link", { name: "Rooms" }).first().waitFor();
-const follows = (url) =>
-    url.startsWith(site.url()) && !/[?&]at=|queues\/(?!jobs)|rooms\/(?!lab)|audit\?|replay/.test(url);
-const starts = [
-    "",
-    "rooms/lab",
-    "teams/crew",
-    "teams/crew?agent=lead",
-    "teams/crew/tasks?task=t1",
-    "rooms/lab/tables?table=rows&version=1",
-].map((path) => site.url(path));
-const actions = await findActions(
-    page,
-    [...starts, site.url("/console/cluster"), site.url("/console/cluster/backups")],
-    follows,
-);
+const actions = await findActions(page, site);
 const ofKind = (kind) => actions.filter((action) => action.kind === kind);
-const submitButton = () => dialog(page).locator("[type=submit]");
 const closed = () => page.getByRole("dialog").waitFor({ state: "detached" });
-
-/** Reports a failure, and goes on with the next action. */
-async function each(some, check) {
-    for (const action of some.filter(({ name }) => name.match(process.env.CONSOLE_ACTION))) {
-        const known = faults.length;
-        try {
-            await check(action);
-        } catch (error) {
-            const shown = await page.getByRole("dialog").getByRole("alert").allInnerTexts();
-            faults.push(`${action.name}: ${error.message.slice(0, 400)} ${shown}`);
-        }
-        console.log(`    ${faults.length > known ? "FAIL" : "ok"} ${action.name}`, ...faults.slice(known));
-        while (await page.getByRole("dialog").count()) await dialog(page).evaluate((dialog) => dialog.close());
-    }
-}
-
-async function openDialog(action) {
-    await (await buttonOf(page, action)).evaluate((button) => button.click());
-    await submitButton().waitFor();
-    await settled(page);
-}
-
-const fields = () => dialog(page).locator(":is(input, textarea):enabled:not([type=checkbox], [type=file])");
-const describeFields = () =>
-    fields().evaluateAll((all) =>
-        all.map(({ value, type, required, labels }) => ({ value, type, required, label: labels[0]?.textContent })),
-    );
-
-/** Fills in what the dialog demands. Returns true if that was anything. */
-async function fillRequired() {
-    let hasFilled = false;
-    for (const [index, { value, type, required, label = "" }] of (await describeFields()).entries()) {
-        const confirmed = /^Type (.*) to confirm$/.exec(label)?.[1];
-        if (value !== "" || !(required || confirmed)) continue;
-        const text = { url: "https://example.test/", number: "1" }[type] ?? (label === "Path" ? "/" : "probe");
-        await fields()
-            .nth(index)
-            .fill(confirmed ?? text);
-        hasFilled = true;
-    }
-    return hasFilled;
-}
-
-/** Changes one field: the first with the word "probe", or else the first with a number. */
-async function changeOneField() {
-    const all = await describeFields();
-    const index = [/probe/, /^\d+\b/]
-        .map((pattern) => all.findIndex(({ value }) => pattern.test(value)))
-        .find((at) => at >= 0);
-    assert.ok(index !== undefined, "no field has a number or the word probe: add its record to forms/records.mjs");
-    const { value } = all[index];
-    const changed = value.includes("probe")
-        ? value.replace("probe", "probex")
-        : value.replace(/\d+/, (n) => Number(n) + 1);
-    await fields().nth(index).fill(changed);
-}
 
 async function changesSince(before) {
     const after = await readAll();
@@ -117,9 +40,9 @@ async function expectConflict() {
         theirs = await readAll();
     });
     for (let presses = 0; presses < 2; presses++) {
-        await submitButton().press("Enter");
+        await submitButton(page).press("Enter");
         await dialog(page).getByRole("group", { name: "Conflict" }).waitFor();
-        await until(() => submitButton().isEnabled());
+        await until(() => submitButton(page).isEnabled());
     }
     assert.deepEqual(await changesSince(theirs), []);
 }
@@ -135,33 +58,34 @@ test("the search finds the actions, and each that edits or destroys a record is 
 });
 
 test("every edit form keeps what the person did not change, and shows a conflict", () =>
-    each(ofKind("edit"), async (action) => {
-        await openDialog(action);
+    each(page, ofKind("edit"), async (action) => {
+        await openDialog(page, action);
         const before = await readAll();
-        if (!(await fillRequired())) {
-            await submitButton().press("Enter");
+        if (!(await fillRequired(page))) {
+            await submitButton(page).press("Enter");
             await closed();
             assert.deepEqual(await changesSince(before), []);
-            await openDialog(action);
+            await openDialog(page, action);
         }
-        await changeOneField();
-        await submitButton().press("Enter");
+        await changeOneField(page);
+        await submitButton(page).press("Enter");
         await closed();
         const changes = (await changesSince(before)).filter((path) => !/\/(etag|updateTime|revision)\b/.test(path));
         assert.equal(changes.length, 1, `it changed ${changes}`);
 
-        await openDialog(action);
-        await fillRequired();
-        await changeOneField();
+        await openDialog(page, action);
+        await fillRequired(page);
+        await changeOneField(page);
         await expectConflict();
     }));
 
 test("every deletion and other change of a record shows a conflict", () =>
     each(
+        page,
         ofKind("record").filter(({ label }) => label !== "Rename…"),
         async (action) => {
-            await openDialog(action);
-            await fillRequired();
+            await openDialog(page, action);
+            await fillRequired(page);
             if (action.label.startsWith("Move")) await field(dialog(page), "New path").fill("elsewhere");
             await expectConflict();
         },
@@ -181,14 +105,17 @@ test("a restore undoes no edit that the comparison has not shown", async () => {
 });
 
 test("a renaming leaves alone the document that has taken the path", async () => {
-    await openDialog(actions.find(({ label }) => label === "Rename…"));
+    await openDialog(
+        page,
+        actions.find(({ label }) => label === "Rename…"),
+    );
     await field(dialog(page), "New path").fill("mine");
     await interfere(async () => {
         await raw.deleteDocument({ name: NOTES });
         await typeInNotes("another");
     });
     const answered = page.waitForResponse(/RenameDocument/);
-    await submitButton().press("Enter");
+    await submitButton(page).press("Enter");
     await answered;
     const { documents } = await raw.listDocuments({ parent: "rooms/lab" });
     assert.equal(documents.map(({ name }) => name).join(), NOTES);
@@ -217,40 +144,8 @@ test("deleting a failed job does not cancel its redrive", async () => {
     await press(panel(page), "Delete…");
     await interfere(() => raw.redriveItems({ parent: `${parent}.dead`, items: [1n] }));
     const answered = page.waitForResponse(/DeleteJob/);
-    await submitButton().press("Enter");
+    await submitButton(page).press("Enter");
     await answered;
     assert.equal((await raw.getJob({ name })).job.state, api.JobState.WAITING);
     await closed();
 });
-
-test("a double click on any button sends one write", () =>
-    each(
-        actions.filter(({ label }) => !UNCOUNTED.test(label)),
-        async (action) => {
-            let button;
-            if (action.kind === "direct") {
-                button = await buttonOf(page, action);
-            } else {
-                await openDialog(action);
-                await fillRequired();
-                const isEmpty =
-                    action.kind === "dialog" && (await describeFields()).some(({ type }) => type === "number");
-                if (action.kind === "edit" || action.label === "Move folder…") await changeOneField();
-                else if (isEmpty) await dialog(page).locator("[type=number]").first().fill("1");
-                button = submitButton();
-            }
-            await button.scrollIntoViewIfNeeded();
-            const { x, y, width, height } = await button.boundingBox();
-            await page.evaluate(() => (window.writes = []));
-            // The write ends between the clicks, and the browser does not count them as a double click.
-            await page.mouse.move(x + width / 2, y + height / 2);
-            await page.mouse.down();
-            await page.mouse.up();
-            await page.mouse.click(x + width / 2, y + height / 2, { delay: 180 });
-            await settled(page);
-            const writes = await page.evaluate(() => window.writes.splice(0));
-            await page.evaluate(() => delete window.writes);
-            assert.ok(writes.length > 0, "it sent nothing");
-            assert.deepEqual(writes, [...new Set(writes)]);
-        },
-    ));

@@ -1,10 +1,32 @@
 // Finds every action of the console, by following its links, tabs and rows.
 
-import { go } from "../rig.mjs";
+import { api, assert, getOption, go } from "../rig.mjs";
 
 const ROWS_PER_TABLE = 2;
 /** The parameters whose values choose a screen. The others choose a record on it. */
 const SWITCHES = /^(view|show|tab|direction|kind)$/;
+/** The screens of `createRecords` from which the search starts. */
+const STARTS = [
+    "",
+    "rooms/lab",
+    "teams/crew",
+    "teams/crew?agent=lead",
+    "teams/crew/tasks?task=t1",
+    "rooms/lab/tables?table=rows&version=1",
+    "/console/cluster",
+    "/console/cluster/backups",
+];
+/** Parts of a query after which equal labels name other buttons. */
+const VARIANTS = /\bdatabase(?==)|view=(incoming|projects)/g;
+/** Screens that repeat others, or are read-only. */
+const SKIPPED = /[?&]at=|queues\/(?!jobs)|rooms\/(?!lab)|teams\/(?!crew)|audit\?|replay/;
+
+export const METHODS = Object.values(api).flatMap((part) => (part?.kind === "service" ? part.methods : []));
+export const READING_METHODS = METHODS.filter(
+    (method) => getOption(method, api.rules).effect === api.MethodRules_Effect.READ,
+).map(({ name }) => name);
+/** The options of `open` for a page that this module drives. */
+export const WATCHED = { prepare: (page) => page.addInitScript(watchCalls, READING_METHODS) };
 
 /**
  * Runs in the page. Counts the calls under way, and keeps each one out of bundles.
@@ -12,7 +34,7 @@ const SWITCHES = /^(view|show|tab|direction|kind)$/;
  * A long write has a socket of its own, and is only counted.
  * `window.beforeWrite` runs once, when the page has decided on a write and before the server gets it.
  */
-export function watchCalls(readingMethods) {
+function watchCalls(readingMethods) {
     const send = window.fetch;
     const answer = (body, more) => new Response(body, { headers: { "content-type": "application/grpc-web", ...more } });
     const success = Uint8Array.of(0, 0, 0, 0, 0, 128, 0, 0, 0, 15, ...new TextEncoder().encode("grpc-status:0\r\n"));
@@ -65,7 +87,7 @@ export async function visit(page, url) {
     if (page.url() !== url) await go(page, url);
     await settled(page);
     await page.evaluate(async () => {
-        for (const menu of document.querySelectorAll(".frame-screen [role=menu]:empty")) {
+        for (const menu of document.querySelectorAll("[role=menu]:empty")) {
             const toggled = new Promise((resolve) => menu.addEventListener("toggle", resolve, { once: true }));
             menu.showPopover();
             await toggled;
@@ -76,19 +98,22 @@ export async function visit(page, url) {
 
 /** Runs in the page. Describes the enabled actions. With `wanted`, returns the button of that one. */
 function actionsOnScreen(wanted) {
-    const buttons = [...document.querySelectorAll("[data-writes]:enabled:not([aria-disabled])")];
+    // A button that sends typed text is disabled without any.
+    const buttons = [...document.querySelectorAll("[data-writes]:enabled:not([aria-disabled]), [data-writes=typed]")];
     const actions = buttons.map((button) => {
         const label = (button.ariaLabel ?? button.textContent).trim();
         const place = button.closest("section[aria-label], aside")?.ariaLabel ?? "";
         const isDestructive = button.classList.contains("danger");
-        return { id: `${place}: ${label}`, label, kind: button.dataset.writes, isDestructive };
+        const isEverywhere = !button.closest(".frame-screen, dialog");
+        return { id: `${place}: ${label}`, label, kind: button.dataset.writes, isDestructive, isEverywhere };
     });
     return wanted ? buttons[actions.findIndex(({ id }) => id === wanted)] : actions;
 }
 
 /** Opens an action's screen, and returns its button. */
-export async function buttonOf(page, { url, id }) {
+export async function buttonOf(page, { url, id, reveal }) {
     await visit(page, url);
+    await reveal?.(page);
     return (await page.waitForFunction(actionsOnScreen, id)).asElement();
 }
 
@@ -115,22 +140,47 @@ function screenOf(url) {
     return `${pathname}?${names.sort().join("&")}${isFolder ? "/" : ""}`;
 }
 
-/** Returns each action with the address of a screen that has it. `follows(url)` bounds the search. */
-export async function findActions(page, starts, follows) {
-    const screens = new Map(starts.map((url) => [screenOf(url), url]));
+/** Names a screen. The tabs of a team share their buttons. */
+function nameOf(url) {
+    const { pathname, search } = new URL(url);
+    const path = pathname.replace(/^\/console\/(p\/[^/]+\/)?/, "").replace(/^(teams\/\w+)\/.*/, "$1");
+    return [path, ...(search.match(VARIANTS) ?? [])].join("?");
+}
+
+/**
+ * Returns each action with the address of a screen that has it.
+ * `views` are further screens, each a `url`, and perhaps a function `reveal(page)` that makes buttons appear.
+ */
+export async function findActions(page, site, views = []) {
+    const screens = new Map(STARTS.map((path) => [screenOf(site.url(path)), site.url(path)]));
+    const follows = (url) => url.startsWith(site.url()) && !SKIPPED.test(url);
     const actions = new Map();
+    const collect = async ({ url, reveal }) => {
+        for (const action of await page.evaluate(actionsOnScreen)) {
+            const name = `${action.isEverywhere ? "" : nameOf(url)} ${action.id}`;
+            // All queues have the same buttons in their heads.
+            const key = action.id.startsWith(": ") ? name.replace(/queues\/\w+/, "queues/") : name;
+            if (!actions.has(key)) actions.set(key, { ...action, url, reveal, name });
+        }
+    };
+    await page.getByRole("link", { name: "Rooms" }).first().waitFor();
     for (const url of screens.values()) {
         await visit(page, url);
-        const path = new URL(url).pathname.replace(/^\/console\/(p\/[^/]+\/)?/, "");
         const before = actions.size;
-        for (const action of await page.evaluate(actionsOnScreen)) {
-            const name = `${path} ${action.id}`;
-            if (!actions.has(name)) actions.set(name, { ...action, url, name });
-        }
+        await collect({ url });
         // A selection that brings no action leads to no new screen either.
         if (actions.size === before && new URL(url).searchParams.size > 1) continue;
         for (const next of (await addressesOnScreen(page)).filter(follows))
             if (!screens.has(screenOf(next))) screens.set(screenOf(next), next);
     }
+    for (const view of views) {
+        await visit(page, view.url);
+        await view.reveal?.(page);
+        await settled(page);
+        const before = actions.size;
+        await collect(view);
+        assert.ok(actions.size > before, `${view.url} has no further action`);
+    }
+    await visit(page, site.url());
     return [...actions.values()];
 }

@@ -1,6 +1,6 @@
 // One record of each kind that the console can change, with all its fields set through the API.
 
-import { api, cluster, until } from "../rig.mjs";
+import { api, cluster as shared, until } from "../rig.mjs";
 
 const parent = "rooms/lab";
 const annotations = { owner: "Ada" };
@@ -9,7 +9,7 @@ const seconds = (count) => ({ seconds: BigInt(count) });
 const mask = (...paths) => ({ updateMask: { paths } });
 
 /** Each kind has `read`, and `change(n)`, which makes the record differ. Most create it with `create`. */
-function kindsOf({ raw, client }, projectName) {
+function kindsOf({ raw, client }, projectName, cluster) {
     const team = client.teams.get("crew");
     const get = (method, request, field) => async () => (await raw[method](request))[field];
     const named = (path) => ({ name: `${parent}/${path}` });
@@ -240,11 +240,11 @@ function kindsOf({ raw, client }, projectName) {
 }
 
 /** Creates the records. `readAll` returns their values by path, and `changeAll` changes each from outside. */
-export async function createRecords(owner, projectName) {
+export async function createRecords(owner, projectName, cluster = shared) {
     await owner.raw.createRoom({ name: parent });
     const team = await owner.client.teams.create("crew");
     await team.addAgent("lead", "probe");
-    const kinds = Object.entries(kindsOf(owner, projectName));
+    const kinds = Object.entries(kindsOf(owner, projectName, cluster));
     const forEach = (work) =>
         Promise.all(
             kinds.map(async ([name, kind]) => {

@@ -185,7 +185,7 @@ function RecordDialog({
             />
         );
     const footer = (
-        <Button variant="danger" icon={Trash2} onClick={() => setAsked(true)}>
+        <Button variant="danger" icon={Trash2} data-writes="dialog" onClick={() => setAsked(true)}>
             {label}
         </Button>
     );

@@ -234,7 +234,13 @@ function Composer() {
                     `--${isData ? "json" : "text"}=${text}`,
                 )}
             />
-            <Button type="submit" variant="primary" icon={SendHorizontal} disabled={!text || write.isRunning}>
+            <Button
+                type="submit"
+                variant="primary"
+                icon={SendHorizontal}
+                data-writes="typed"
+                disabled={!text || write.isRunning}
+            >
                 Post
             </Button>
         </form>

@@ -70,7 +70,13 @@ export function Invoke({ visit, action }: { visit: Visit; action: ParcDefinition
                 <span className="grow">
                     <CopyCommand command={() => invokeCommand(visit, action.id, params())} />
                 </span>
-                <Button type="submit" variant="primary" icon={Play} disabled={write.isRunning || Boolean(obstacle)}>
+                <Button
+                    type="submit"
+                    variant="primary"
+                    icon={Play}
+                    data-writes="direct"
+                    disabled={write.isRunning || Boolean(obstacle)}
+                >
                     Invoke
                 </Button>
             </div>
@@ -102,7 +108,7 @@ export function Compose({ visit }: { visit: Visit }) {
                 />
             </div>
             <CopyCommand iconOnly command={() => invokeCommand(visit, "_send_message", jsonOf({ body }))} />
-            <Button type="submit" variant="primary" icon={Send} disabled={!body || write.isRunning}>
+            <Button type="submit" variant="primary" icon={Send} data-writes="typed" disabled={!body || write.isRunning}>
                 Send
             </Button>
         </form>

@@ -77,6 +77,7 @@ export function Composer({ replyTo, onEndReply }: { replyTo?: TeamMessage; onEnd
                     className="teams-send"
                     icon={SendHorizontal}
                     label="Send"
+                    data-writes="typed"
                     disabled={!canWrite || write.isRunning}
                     onClick={send}
                 />

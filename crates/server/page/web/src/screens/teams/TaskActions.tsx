@@ -83,7 +83,7 @@ export function TaskPanel({ task }: { task: TeamTask }) {
     const footer = canWrite && (
         <div className="inline wrap">
             {targets.map((to) => (
-                <Button key={to} onClick={() => setTarget(to)}>
+                <Button key={to} data-writes="dialog" onClick={() => setTarget(to)}>
                     {MOVES[to].label}
                 </Button>
             ))}
