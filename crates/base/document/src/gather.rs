@@ -10,8 +10,9 @@ use bytes::Bytes;
 use conclave_types::YjsClient;
 
 use crate::admission::UpdateError;
+use crate::places::MAX_NESTED_TYPES;
 use crate::state_vector::write_varint;
-use crate::structure::{self, Block, Bounds, Id, Place, Visitor};
+use crate::structure::{self, Block, Bounds, Content, Id, Place, Visitor};
 
 /// A merged update and the number of original updates in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,7 +23,7 @@ pub struct Gathered {
 
 /// Merges `updates` into as few equivalent updates as possible, each merged one at most `max_bytes` long. An update is
 /// not merged into the preceding ones if it is malformed, has blocks of several Yjs clients, or does not start at the
-/// clock where its client's previous update ended.
+/// clock where its client's previous update ended. Merging never makes an update exceed the nesting limit.
 pub fn gather(updates: &[Bytes], max_bytes: usize) -> Vec<Gathered> {
     if let [only] = updates {
         return vec![Gathered { update: only.clone(), count: 1 }];
@@ -32,7 +33,8 @@ pub fn gather(updates: &[Bytes], max_bytes: usize) -> Vec<Gathered> {
     let mut read = Read::default();
     for update in updates {
         let may_join = update.len() <= max_bytes && read.parse_single_client_update(update);
-        if !may_join || open.bytes + update.len() > max_bytes || !open.can_append_without_clock_gap(&read) {
+        let is_full = open.bytes + update.len() > max_bytes || open.types + read.types > MAX_NESTED_TYPES;
+        if !may_join || is_full || !open.can_append_without_clock_gap(&read) {
             all.extend(std::mem::take(&mut open).close());
         }
         match may_join {
@@ -48,6 +50,7 @@ pub fn gather(updates: &[Bytes], max_bytes: usize) -> Vec<Gathered> {
 #[derive(Default)]
 struct Read {
     sections: usize,
+    types: usize,
     blocks: Vec<Block>,
     deleted: Vec<(YjsClient, u64, u64)>,
 }
@@ -56,6 +59,7 @@ impl Read {
     /// Parses `update`. Returns false if it is malformed or has blocks of several clients.
     fn parse_single_client_update(&mut self, update: &[u8]) -> bool {
         self.sections = 0;
+        self.types = 0;
         self.blocks.clear();
         self.deleted.clear();
         structure::walk(update, Bounds::UPDATE, self).is_ok() && self.sections <= 1
@@ -64,6 +68,7 @@ impl Read {
 
 impl Visitor for Read {
     fn block(&mut self, block: &Block) -> Result<(), UpdateError> {
+        self.types += usize::from(block.content == Content::Type);
         self.blocks.push(*block);
         Ok(())
     }
@@ -84,6 +89,7 @@ struct Open {
     count: usize,
     /// Total size of the updates merged so far: an upper bound on the size of the result.
     bytes: usize,
+    types: usize,
     sections: BTreeMap<YjsClient, Section>,
     deleted: BTreeMap<YjsClient, Vec<(u64, u64)>>,
 }
@@ -117,6 +123,7 @@ impl Open {
         }
         self.count += 1;
         self.bytes += update.len();
+        self.types += read.types;
         for block in &read.blocks {
             self.sections.entry(block.client).or_insert_with(|| Section::at(block.clock)).add(update, block);
         }

@@ -20,11 +20,12 @@ use yrs::updates::decoder::Decode;
 use yrs::{Doc, OffsetKind, Options, ReadTxn, Transact, TransactionMut, Update};
 
 use crate::admission::{Survey, UpdateError, survey};
+use crate::deletions::joined;
 use crate::guard::{self, Panicked};
-use crate::places::Places;
+use crate::places::{MAX_NESTED_TYPES, Places};
 use crate::stack;
 use crate::steps;
-use crate::structure::Bounds;
+use crate::structure::{Bounds, Id};
 use crate::subdocuments;
 
 /// Number of updates that one yrs transaction applies: enough to amortize the cost of the commit, but few enough to
@@ -191,8 +192,8 @@ pub struct Pieces<'a> {
 }
 
 impl<'a> Pieces<'a> {
-    /// Parses a stored document: its compacted state `base` and the later updates `tail`. Content nested deeper than
-    /// [`MAX_NESTED_TYPES`](crate::MAX_NESTED_TYPES) is dropped.
+    /// Parses a stored document: its compacted state `base` and the later updates `tail`. Fails if content is nested
+    /// deeper than [`MAX_NESTED_TYPES`].
     pub fn read(base: Option<&'a [u8]>, tail: &'a [Bytes]) -> Result<Self, DocumentError> {
         Index::default().add(&Vec::from_iter(base.into_iter().chain(tail.iter().map(Bytes::as_ref))))
     }
@@ -277,8 +278,23 @@ impl Index {
         check_causal_order(&surveys, &mut self.clocks)?;
         let bytes = updates.iter().zip(&surveys).map(|(piece, survey)| self.places.add(piece, survey));
         let bytes = bytes.collect::<Result<_, UpdateError>>()?;
+        if !are_all_deleted(&self.places.take_cut_types(), &surveys) {
+            return Err(DocumentError::TooDeep { limit: MAX_NESTED_TYPES });
+        }
         Ok(Pieces { bytes, surveys, levels: self.places.deepest() })
     }
+}
+
+/// True if the updates delete each of the shared types. The content of such a type is invisible, so it may be dropped.
+fn are_all_deleted(types: &[Id], surveys: &[Survey]) -> bool {
+    if types.is_empty() {
+        return true;
+    }
+    let deleted = joined(surveys.iter().flat_map(|survey| &survey.deleted).copied().collect());
+    types.iter().all(|id| {
+        let after = deleted.partition_point(|range| (range.client, range.from) <= (id.client, id.clock));
+        deleted[..after].last().is_some_and(|range| range.client == id.client && id.clock < range.to)
+    })
 }
 
 /// Checks that each update depends only on earlier updates. yrs would keep an update with a missing dependency pending

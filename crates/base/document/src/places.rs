@@ -14,7 +14,7 @@
 //! | position claimed by the update | correction |
 //! |---|---|
 //! | parent is not a type, or left neighbour is garbage-collected | garbage-collected |
-//! | parent is nested deeper than the limit | garbage-collected |
+//! | parent is nested deeper than the limit | garbage-collected; such a document loads only if that parent is deleted |
 //! | left and right neighbours have different parents | the right neighbour is dropped |
 //! | several elements under one map key | all but the last are deleted |
 //!
@@ -32,7 +32,7 @@ use crate::order::visit_blocks_in_causal_order;
 use crate::structure::{Block, Content, Id, Place};
 use amended::{Amended, Correction};
 
-/// Maximum nesting depth of shared types. Deeper content is dropped when a document is read.
+/// Maximum nesting depth of shared types. A deeper document keeps its updates, but is neither loaded nor compacted.
 ///
 /// Real documents reach hundreds of levels, for example when each reply in a thread is nested in the previous one. Yjs
 /// itself is limited by recursion: under Node, it cannot delete content deeper than 2,600 levels, or print content with
@@ -52,6 +52,8 @@ pub struct Places {
     depths: Vec<u16>,
     deepest: u16,
     roots: BTreeMap<Box<[u8]>, TypeNumber>,
+    /// The shared types whose children were garbage-collected because they are nested too deeply.
+    cut_types: Vec<Id>,
 }
 
 type TypeNumber = u32;
@@ -106,14 +108,21 @@ impl Default for Places {
 }
 
 impl Places {
-    /// Creates an index for a stored document. Content that is nested too deeply is dropped instead of causing an
-    /// error.
+    /// Creates an index for a stored document. Content that is nested too deeply is garbage-collected and recorded, and
+    /// the caller decides whether that is an error.
     pub fn for_stored_document() -> Self {
         Self::new(Depth::Cut(Vec::new()))
     }
 
     fn new(depth: Depth) -> Self {
-        Self { depth, clients: BTreeMap::new(), depths: vec![0, 1], deepest: 1, roots: BTreeMap::new() }
+        Self {
+            depth,
+            clients: BTreeMap::new(),
+            depths: vec![0, 1],
+            deepest: 1,
+            roots: BTreeMap::new(),
+            cut_types: Vec::new(),
+        }
     }
 
     /// Takes the list of elements that were garbage-collected because they are nested too deeply.
@@ -122,6 +131,11 @@ impl Places {
             Depth::Limited(_) => Vec::new(),
             Depth::Cut(too_deep) => std::mem::take(too_deep),
         }
+    }
+
+    /// Takes the list of shared types that have lost their children because those are nested too deeply.
+    pub fn take_cut_types(&mut self) -> Vec<Id> {
+        std::mem::take(&mut self.cut_types)
     }
 
     /// Returns the maximum nesting depth of any type.
@@ -173,6 +187,10 @@ impl Places {
                     match too_deep.last_mut() {
                         Some(last) if last.client == block.client && last.to == from => last.to = end,
                         _ => too_deep.push(AddedClocks { client: block.client, from, to: end }),
+                    }
+                    // No child of this type is ever kept, so only a block that names it as its parent gets here.
+                    if let Place::Inside { parent, .. } = block.place {
+                        self.cut_types.push(parent);
                     }
                     (container, correction) = (Container::Gone, Correction::Collected);
                 }

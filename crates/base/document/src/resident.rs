@@ -74,7 +74,11 @@ impl Resident {
             }
             State::Spoiled => return Ok(None),
         };
-        let mut pieces = self.survey(&Vec::from_iter(updates.iter().map(Bytes::as_ref)))?;
+        let mut pieces = match self.survey(&Vec::from_iter(updates.iter().map(Bytes::as_ref))) {
+            // An earlier update may have deleted the deep part, which only a whole load sees.
+            Err(DocumentError::TooDeep { .. }) => return Ok(None),
+            pieces => pieces?,
+        };
         // yrs has the document's own update already, but without any correction.
         if own.is_some_and(|own| *pieces.remove(own) != *updates[own]) {
             return Ok(None);

@@ -1,9 +1,9 @@
-//! Tests that arbitrarily deep nesting neither overflows the stack nor makes a document unreadable.
+//! Tests that arbitrarily deep nesting neither overflows the stack nor loses a part of a document.
 
 use bytes::Bytes;
 use conclave_document::{
-    DocumentError, MAX_NESTED_TYPES, MAX_REPLICA_NESTING, Replica, ReplicaError, State, UpdateError, admit, compact,
-    compare, to_json, with_large_stack,
+    DocumentError, MAX_NESTED_TYPES, MAX_REPLICA_NESTING, Replica, ReplicaError, Resident, State, UpdateError, admit,
+    compact, compare, gather, restore, to_json, with_large_stack,
 };
 use conclave_types::{Clocks, YjsClient};
 
@@ -37,9 +37,10 @@ pub fn nested(from: u64, count: u64) -> Bytes {
     Bytes::from(update)
 }
 
-fn update_deleting_all_elements(clocks: u64) -> Bytes {
-    let mut update = vec![0, 1, 1, 1, 0];
-    number(clocks, &mut update);
+fn deletion(from: u64, count: u64) -> Bytes {
+    let mut update = vec![0, 1, 1, 1];
+    number(from, &mut update);
+    number(count, &mut update);
     Bytes::from(update)
 }
 
@@ -52,20 +53,68 @@ pub fn on_a_small_stack(test: impl FnOnce() + Send + 'static) {
     thread.join().expect("no panic");
 }
 
+/// Number of nested arrays that a document may have. The outermost is in the root type.
+const MOST_ARRAYS: u64 = MAX_NESTED_TYPES as u64 + 1;
+const UNREAD: DocumentError = DocumentError::TooDeep { limit: MAX_NESTED_TYPES };
+
 /// Each nested type arrives in its own update, so no single update exceeds the nesting limit.
+fn nested_one_by_one(count: u64) -> Vec<Bytes> {
+    (0..count).map(|clock| nested(clock, 1)).collect()
+}
+
 #[test]
-fn document_nested_100_000_deep_is_read_up_to_the_nesting_limit() {
+fn document_at_the_nesting_limit_is_whole_and_a_deeper_one_is_refused() {
     on_a_small_stack(|| {
-        // The JSON is two levels deeper than `MAX_NESTED_TYPES`. One extra level is the root type. The other is the
-        // child that a type at the maximum depth may still have.
-        const DEEPEST: usize = MAX_NESTED_TYPES + 2;
-        let tail: Vec<Bytes> = (0..100_000).map(|clock| nested(clock, 1)).collect();
-        let clocks = Clocks::from([(CLIENT, 100_000)]);
-        assert_eq!(depth(None, &tail), DEEPEST);
+        let tail = nested_one_by_one(MOST_ARRAYS);
+        let base = compact(None, &tail, &Clocks::from([(CLIENT, MOST_ARRAYS)])).expect("compacts");
+        assert_eq!(depth(Some(&base), &[]) as u64, MOST_ARRAYS + 1, "with the root type");
+
+        let deeper = [nested(MOST_ARRAYS, 1)];
+        let clocks = Clocks::from([(CLIENT, MOST_ARRAYS + 1)]);
+        assert_eq!(compact(Some(&base), &deeper, &clocks), Err(UNREAD.into()));
+        assert_eq!(to_json(Some(&base), &deeper).err(), Some(UNREAD));
+        let (whole, deep) = (State { base: Some(&base), tail: &[] }, State { base: Some(&base), tail: &deeper });
+        assert_eq!(with_large_stack(|| compare(whole, deep).err()), Some(UNREAD));
+        assert_eq!(restore(whole, deep, YjsClient(2)), Err(UNREAD.into()));
+        with_large_stack(|| {
+            let resident = Resident::load(Some(&base), &[], None).expect("loads");
+            assert!(resident.catch_up(&deeper).expect("asks for a new load").is_none());
+        });
+        assert_eq!(Resident::load(Some(&base), &deeper, None).err(), Some(UNREAD));
+    });
+}
+
+/// An editor can still insert beside a deleted child, so only the deletion of the parent hides all that would be cut.
+#[test]
+fn document_is_read_again_once_the_parent_of_the_deep_part_is_deleted() {
+    on_a_small_stack(|| {
+        let clocks = Clocks::from([(CLIENT, MOST_ARRAYS + 1)]);
+        let mut tail = nested_one_by_one(MOST_ARRAYS + 1);
+        tail.push(deletion(MOST_ARRAYS, 1));
+        assert_eq!(compact(None, &tail, &clocks), Err(UNREAD.into()));
+        tail.push(deletion(MOST_ARRAYS - 1, 1));
         let base = compact(None, &tail, &clocks).expect("compacts");
-        assert_eq!(depth(Some(&base), &[]), DEEPEST);
-        // After an update deletes all nested types, the document compacts to an empty array.
-        let base = compact(Some(&base), &[update_deleting_all_elements(100_000)], &clocks).expect("compacts");
+        assert_eq!(depth(Some(&base), &[]) as u64, MOST_ARRAYS);
+    });
+}
+
+/// An export gathers a document's updates, and an import must be able to push them.
+#[test]
+fn gathered_updates_of_a_deep_document_are_admitted() {
+    let gathered = gather(&nested_one_by_one(10_000), 1 << 20);
+    let ends = gathered.iter().map(|part| admit(&part.update).expect("admitted").added[0].to);
+    assert_eq!(Vec::from_iter(ends), [4_096, 8_192, 10_000]);
+}
+
+#[test]
+fn document_nested_100_000_deep_is_refused_until_it_is_emptied() {
+    on_a_small_stack(|| {
+        let mut tail = nested_one_by_one(100_000);
+        let clocks = Clocks::from([(CLIENT, 100_000)]);
+        assert_eq!(to_json(None, &tail).err(), Some(UNREAD));
+        assert_eq!(compact(None, &tail, &clocks), Err(UNREAD.into()));
+        tail.push(deletion(0, 100_000));
+        let base = compact(None, &tail, &clocks).expect("compacts");
         assert_eq!(to_json(Some(&base), &[]).expect("shows").to_string(), r#"{"t":[]}"#);
         assert!(base.len() < 100, "{} bytes", base.len());
         let mut replica = Replica::new(YjsClient(2));
@@ -116,7 +165,7 @@ fn arrays_nested_300_deep_can_be_compacted_read_and_deleted_on_a_small_stack() {
         let clocks = Clocks::from([(CLIENT, 300)]);
         let base = compact(None, &tail, &clocks).expect("compacts");
         assert_eq!(depth(Some(&base), &[]), 301, "with the root type");
-        tail.push(update_deleting_all_elements(300));
+        tail.push(deletion(0, 300));
         let base = compact(None, &tail, &clocks).expect("compacts");
         assert_eq!(to_json(Some(&base), &[]).expect("shows").to_string(), r#"{"t":[]}"#);
     });

@@ -36,11 +36,9 @@ impl Held {
                 self.check_client_applies_updates_one_by_one();
                 return Err(CompactionError::Different);
             }
-            Err(
-                error @ CompactionError::Document(
-                    DocumentError::Panicked(_) | DocumentError::Invalid(UpdateError::TypeNesting { .. }),
-                ),
-            ) => return Err(error),
+            Err(error @ CompactionError::Document(DocumentError::Panicked(_) | DocumentError::TooDeep { .. })) => {
+                return Err(error);
+            }
             Err(error) => panic!("what was admitted and fits does not compact: {error:?}"),
         };
         to_json(None, &self.log).expect("what compacts is shown");

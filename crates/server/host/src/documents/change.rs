@@ -23,8 +23,8 @@ use conclave_types::{DocumentNumber, DocumentPath, Revision, RoomUid, YjsClient}
 use tokio::sync::OwnedMutexGuard;
 
 use super::admission::{InFlightUpdate, PushRequest};
+use super::describe::unrendered;
 use super::is_retried_push;
-use super::join::unreadable;
 use super::lookup::{find, open};
 use super::paths::{LeaderYjsClientId, Writer};
 use super::residents::Lease;
@@ -173,7 +173,7 @@ pub(super) fn refusal(error: ChangeError) -> Fault {
             Fault::new(ErrorReason::BlockChanged, message).with("field", field)
         }
         ChangeError::TooLarge { bytes } => Fault::too_large("change", MAX_UPDATE_BYTES, bytes),
-        ChangeError::Document(reason) => unreadable(&reason),
+        ChangeError::Document(reason) => unrendered(reason),
     }
 }
 

@@ -112,7 +112,7 @@ pub(super) fn load(whole: &DocumentReader, version: Option<Revision>, revision: 
         Some(_) => whole.content_at_saved_version(version)?,
         None => whole.content_at_room_revision(revision)?.ok_or_else(outdated)?,
     };
-    Resident::load(content.base.as_deref(), &content.updates, None).map_err(|reason| unreadable(&reason))
+    Resident::load(content.base.as_deref(), &content.updates, None).map_err(unrendered)
 }
 
 fn json(document: &Resident, pointer: &str) -> Result<Arc<str>, Fault> {
@@ -121,11 +121,14 @@ fn json(document: &Resident, pointer: &str) -> Result<Arc<str>, Fault> {
     Ok(value.to_string().into())
 }
 
-/// Returns the error for a view or diff that has failed.
+/// Returns the error for a document that could not be loaded, shown or compared.
 pub(super) fn unrendered(reason: DocumentError) -> Fault {
     match reason {
         DocumentError::TooManyFormats { limit_bytes, bytes } => {
             Fault { message: reason.to_string(), ..Fault::too_large("formats", limit_bytes, bytes) }
+        }
+        DocumentError::TooDeep { limit } => {
+            Fault::new(v1::ErrorReason::TooLarge, reason.to_string()).with("field", "depth").with("limit", limit)
         }
         _ => unreadable(&reason),
     }

@@ -20,7 +20,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::{Instant, sleep};
 
-use super::join::{DocumentReader, Header, unreadable};
+use super::describe::unrendered;
+use super::join::{DocumentReader, Header};
 use crate::faults::Fault;
 use crate::memory::HostMemory;
 use crate::shard::Shard;
@@ -191,7 +192,7 @@ impl<T, W: FnOnce(&mut Resident, &Header) -> Result<T, Fault>> Request<W> {
         }
         let (base, updates) = self.whole.content(&self.header)?;
         let updates: Vec<_> = updates.into_iter().map(|stored| stored.update).collect();
-        let resident = Resident::load(base.as_deref(), &updates, client).map_err(|reason| unreadable(&reason))?;
+        let resident = Resident::load(base.as_deref(), &updates, client).map_err(unrendered)?;
         self.run(resident)
     }
 
@@ -218,6 +219,6 @@ impl Kept {
         if self.updates + updates.len() as u64 != header.document.updates {
             return Ok(None);
         }
-        self.resident.catch_up(&updates).map_err(|reason| unreadable(&reason))
+        self.resident.catch_up(&updates).map_err(unrendered)
     }
 }

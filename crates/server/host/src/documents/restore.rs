@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_auth::Claims;
-use conclave_document::{restore as restored, split_allowing_large_elements};
+use conclave_document::{RestoreError, restore as restored, split_allowing_large_elements};
 use conclave_proto::time::timestamp_from_protobuf;
 use conclave_proto::v1;
 use conclave_proto::v1::Consistency;
@@ -26,6 +26,7 @@ use conclave_types::{DocumentPath, Revision, RoomUid, Timestamp, YjsClient};
 
 use super::PushRequest;
 use super::change::client;
+use super::describe::unrendered;
 use super::join::{DocumentReader, unreadable};
 use super::lookup::find;
 use super::versions::{optional, state};
@@ -220,7 +221,8 @@ impl RestoreContext<'_> {
 /// updates if the content already matches the version.
 fn parts(whole: &DocumentReader, version: Revision, client: YjsClient) -> Result<Vec<Bytes>, Fault> {
     let (present, past) = (whole.content_at_saved_version(None)?, whole.content_at_saved_version(Some(version))?);
-    let update = restored(state(&present), state(&past), client).map_err(|reason| unreadable(&reason))?;
+    let update = restored(state(&present), state(&past), client);
+    let update = update.map_err(|RestoreError::Document(reason)| unrendered(reason))?;
     let Some(update) = update else { return Ok(Vec::new()) };
     split_allowing_large_elements(&update, UPDATE_PART_BYTES).map_err(|reason| unreadable(&reason))
 }

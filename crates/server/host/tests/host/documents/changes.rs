@@ -171,6 +171,21 @@ async fn deeply_nested_document_can_be_described_and_edited() {
 }
 
 #[tokio::test]
+async fn document_beyond_the_nesting_limit_refuses_reads_and_edits_with_a_typed_error() {
+    let (_cluster, ada) = lab().await;
+    let replies = Vec::from_iter((0..=conclave_document::MAX_NESTED_TYPES as u64).map(|number| reply(number).into()));
+    for part in conclave_document::gather(&replies, MAX_UPDATE_BYTES) {
+        ada.push(NOTES, part.update.to_vec()).await.unwrap();
+    }
+    for pointer in ["", "/talk"] {
+        let status = ada.value_at(pointer).await.unwrap_err();
+        assert!(status.message().contains("nested deeper than 4096"), "{status}");
+        assert_eq!(refusal(Err::<(), _>(status)), ErrorReason::TooLarge);
+    }
+    assert_eq!(refusal(ada.edit_text(vec![append("x")]).await), ErrorReason::TooLarge);
+}
+
+#[tokio::test]
 async fn loaded_document_follows_a_refused_patch_a_restore_and_a_new_document_at_its_path() {
     let (_cluster, ada) = lab().await;
     ada.set_count(1).await.unwrap();
