@@ -15,11 +15,13 @@ class Tables(unittest.TestCase):
         with self.assertRaisesRegex(Refused, "line 4 .*encoding"):
             room("table import lab sheet sheet.CSV")
         room("table import lab sheet sheet.CSV --format csv;encoding=windows-1252")
-        for extension in ("csv", "jsonl", "parquet"):
+        for extension, options in (("csv", "--format csv;apostrophes=remove"), ("jsonl", ""), ("parquet", "")):
             room(f"table export lab sheet --to out.{extension}")
-            room(f"table import lab copy out.{extension} --replace")
+            room(f"table import lab copy out.{extension} --replace {options}")
             self.assertEqual(room("table search lab copy"), [{"zip": "01067", "name": "=Zoë", "price": 1234.5}])
         self.assertIn(b",'=Zo", Path("out.csv").read_bytes())
+        with self.assertRaisesRegex(Refused, "line 2 .*apostrophes=remove"):
+            room("table import lab copy out.csv --replace")
         with self.assertRaisesRegex(Refused, "exists"):
             room("table export lab sheet --to out.csv")
 

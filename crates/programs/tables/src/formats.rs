@@ -23,7 +23,7 @@ use arrow_array::RecordBatch;
 use arrow_json::writer::{JsonArray, LineDelimited};
 use arrow_schema::{DataType, Field, Schema, SchemaRef};
 use conclave_proto::v1::ImportReport;
-use options::{Format, Options};
+use options::{Apostrophes, Format, Options};
 use prost::Message;
 
 use crate::{Error, Result};
@@ -66,6 +66,8 @@ pub fn decode(
             options = Options {
                 delimiter: Some(b','),
                 quotes: Some(true),
+                // No export writes a workbook.
+                apostrophes: options.apostrophes.or(Some(Apostrophes::Keep)),
                 decimal: options.decimal.or(Some('.')),
                 ..options
             };

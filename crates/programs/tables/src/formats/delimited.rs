@@ -18,7 +18,7 @@ use arrow_cast::{CastOptions, cast_with_options};
 use arrow_json::ReaderBuilder;
 use arrow_schema::{DataType, Field, Schema};
 use conclave_proto::v1::{ImportReport, ImportedColumn};
-pub use export::{without_guard, write};
+pub use export::write;
 pub use numbers::has_two_meanings;
 use sheet::{Row, Sheet};
 use types::Column;
@@ -50,8 +50,12 @@ pub fn read(text: String, options: &Options, table: &Schema, report: &mut Import
 /// Converts the cells of a column, or names the first that does not fit.
 fn array(sheet: &Sheet, column: &Column, rows: &[Row]) -> Result<ArrayRef> {
     let cells: Vec<Option<&str>> = rows.iter().map(|row| row.value(column.index)).collect();
-    convert(column, &cells).ok_or_else(|| {
-        let bad = cells.chunks(1).position(|cell| convert(column, cell).is_none()).unwrap_or_default();
+    // In any other type, such as a negative interval, the apostrophe cannot be data.
+    if column.field.data_type().is_string() {
+        rows.iter().zip(&cells).try_for_each(|(row, cell)| sheet.check_apostrophe(row, cell.unwrap_or_default()))?;
+    }
+    convert(sheet, column, &cells).ok_or_else(|| {
+        let bad = cells.chunks(1).position(|cell| convert(sheet, column, cell).is_none()).unwrap_or_default();
         let (name, data_type) = (column.field.name(), column.field.data_type());
         let example = time_example(data_type).or(intervals::holds_intervals(data_type).then_some("1 month 15 days"));
         let remedy = example.map_or("correct or empty it".into(), |time| format!("write it like {time}"));
@@ -60,7 +64,7 @@ fn array(sheet: &Sheet, column: &Column, rows: &[Row]) -> Result<ArrayRef> {
     })
 }
 
-fn convert(column: &Column, cells: &[Option<&str>]) -> Option<ArrayRef> {
+fn convert(sheet: &Sheet, column: &Column, cells: &[Option<&str>]) -> Option<ArrayRef> {
     let data_type = column.field.data_type();
     if data_type.is_nested() || data_type.is_binary() {
         return convert_json(data_type, cells);
@@ -74,11 +78,11 @@ fn convert(column: &Column, cells: &[Option<&str>]) -> Option<ArrayRef> {
             "" if cell.is_none() || !data_type.is_string() => None,
             cell if is_typed && numbers::is_missing(cell) => None,
             cell if loses_time(data_type, cell) => return None,
-            cell if intervals::holds_intervals(data_type) && intervals::check(without_guard(cell)).is_err() => {
+            cell if intervals::holds_intervals(data_type) && intervals::check(sheet.unguarded(cell)).is_err() => {
                 return None;
             }
             cell if data_type.is_numeric() => Some(numbers::for_column(cell, column.decimal, column.unit, data_type)?),
-            cell => Some(without_guard(cell).to_owned()),
+            cell => Some(sheet.unguarded(cell).to_owned()),
         });
     }
     cast_with_options(&StringArray::from(texts), data_type, &CastOptions { safe: false, ..Default::default() }).ok()

@@ -7,8 +7,8 @@ use crate::{Error, Result};
 /// The delimiters by name. If several fit a file equally well, the earlier one wins.
 pub const DELIMITERS: [(&str, u8); 4] = [("tab", b'\t'), ("semicolon", b';'), ("comma", b','), ("pipe", b'|')];
 const KNOWN: &str = "delimiter=comma|semicolon|tab|pipe, decimal=point|comma, header=LINE|none, \
-    skip=LINE,LINE (at most 16), summaries=keep, quotes=double|none, encoding=NAME, date=dmy|mdy, null=WORD, sheet=NAME, \
-    file=NAME and rows=KEY";
+    skip=LINE,LINE (at most 16), summaries=keep, quotes=double|none, apostrophes=keep|remove, encoding=NAME, \
+    date=dmy|mdy, null=WORD, sheet=NAME, file=NAME and rows=KEY";
 /// Each skipped line is sought from the start of the file.
 const MAX_SKIPPED_LINES: usize = 16;
 
@@ -31,6 +31,13 @@ pub enum DateOrder {
     MonthFirst,
 }
 
+/// The action for an apostrophe before what a spreadsheet would run as a formula.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Apostrophes {
+    Keep,
+    Remove,
+}
+
 /// An absent option is taken from the file.
 pub struct Options {
     pub format: Format,
@@ -48,6 +55,7 @@ pub struct Options {
     pub lacks_header: bool,
     /// False if quotes are ordinary characters.
     pub quotes: Option<bool>,
+    pub apostrophes: Option<Apostrophes>,
     /// The lines on which rows start that are not data.
     pub skipped_lines: Vec<usize>,
     /// True if rows that look like units or totals are data.
@@ -99,6 +107,7 @@ impl Options {
             header_line: None,
             lacks_header: false,
             quotes: None,
+            apostrophes: None,
             skipped_lines: Vec::new(),
             keeps_summaries: false,
             encoding: None,
@@ -136,6 +145,8 @@ impl Options {
             ("decimal", "comma") => self.decimal = Some(','),
             ("header", "none") => self.lacks_header = true,
             ("quotes", kind @ ("double" | "none")) => self.quotes = Some(kind == "double"),
+            ("apostrophes", "keep") => self.apostrophes = Some(Apostrophes::Keep),
+            ("apostrophes", "remove") => self.apostrophes = Some(Apostrophes::Remove),
             ("header", line) => self.header_line = Some(number(line)?),
             ("summaries", "keep") => self.keeps_summaries = true,
             ("skip", lines) => {

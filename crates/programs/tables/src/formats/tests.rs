@@ -144,12 +144,38 @@ fn exported_text_is_no_formula() {
 }
 
 #[test]
+fn apostrophe_before_a_formula_needs_an_option_and_any_other_is_kept() {
+    for (text, line, kept, removed) in [
+        ("a,b\nx,1\n'-5 to 5,2", "line 3", r#"{"a":"'-5 to 5","b":2}"#, r#"{"a":"-5 to 5","b":2}"#),
+        ("'@a,b\nx,1", "line 1", r#"{"'@a":"x","b":1}"#, r#"{"@a":"x","b":1}"#),
+    ] {
+        let refusal = read("csv", text);
+        let named = [line, "`csv;apostrophes=keep`", "`csv;apostrophes=remove`"];
+        assert!(named.iter().all(|part| refusal.contains(part)), "{refusal}");
+        assert_eq!(read("csv;apostrophes=keep", text).lines().last(), Some(kept));
+        assert_eq!(read("csv;apostrophes=remove", text).lines().last(), Some(removed));
+    }
+    for format in ["csv", "csv;apostrophes=remove"] {
+        assert_eq!(read(format, "a,b\n'tis,-5 to 5"), r#"{"a":"'tis","b":"-5 to 5"}"#);
+    }
+}
+
+#[test]
+fn guard_of_a_negative_interval_needs_no_option() {
+    let table = Schema::new(vec![Field::new("a", DataType::Interval(arrow_schema::IntervalUnit::MonthDayNano), true)]);
+    let rows = open("csv", b"a\n'-3 days", &table).unwrap();
+    assert_eq!(save("csv", rows).unwrap(), b"a\n'-3 days\n");
+}
+
+#[test]
 fn every_format_restores_its_own_export() {
     let json = r#"{"t":"-a,\"b\"\n","q":"'=1","n":-0.5,"v":[1,2],"s":{"x":true},"b":"00ff","e":null}"#;
     let binary = Schema::new(vec![Field::new("b", DataType::Binary, true)]);
     let rows = || open("jsonl", json.as_bytes(), &binary).unwrap();
     for format in ["csv", "tsv;decimal=comma", "jsonl", "json", "parquet", "arrow"] {
-        assert_eq!(read_as(format, &save(format, rows()).unwrap(), &rows().0), json, "{format}");
+        let reading =
+            if super::is_delimited(format) { format!("{format};apostrophes=remove") } else { format.to_owned() };
+        assert_eq!(read_as(&reading, &save(format, rows()).unwrap(), &rows().0), json, "{format}");
     }
     assert_eq!(read("arrow", save("arrow", rows()).unwrap().repeat(2)), format!("{json}\n{json}"));
 }

@@ -4,7 +4,7 @@ use std::io::Cursor;
 
 use calamine::{Data, DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Sheets, open_workbook_auto_from_rs};
 
-use super::delimited::{has_two_meanings, without_guard};
+use super::delimited::has_two_meanings;
 use super::options::Options;
 use super::packed::{ZIP_START, check_parts};
 use super::{check_size, invalid, listed};
@@ -87,8 +87,6 @@ impl Lines {
                 let remedy = format!("use the format `{0};decimal=point` or `{0};decimal=comma`", options.name);
                 return Err(in_cell(place, format!("has the text `{text}`, which can be two numbers; {remedy}")));
             }
-            // No export has written this apostrophe, so the reader of CSV gets another one to remove.
-            Data::String(text) if without_guard(text) != text => format!("'{text}"),
             Data::Float(number) if number.abs() >= LARGE_NUMBER => {
                 self.number(format!("{number:e}").replace('e', "e+"))
             }

@@ -60,7 +60,7 @@ fn with_guard(text: &str) -> String {
     if needs_guard(text) { format!("'{text}") } else { text.to_owned() }
 }
 
-/// A text that looks guarded is guarded again, so that an import restores every text.
+/// A text that looks guarded is guarded again, so that `apostrophes=remove` restores every text.
 fn needs_guard(text: &str) -> bool {
     let is_skipped = |letter: char| letter == '\'' || letter.is_whitespace() || letter.is_control();
     text.trim_start_matches(is_skipped).starts_with(FORMULA_STARTS)

@@ -9,7 +9,7 @@ use csv::{ReaderBuilder, StringRecord};
 
 use super::export::without_guard;
 use super::{header, quotes};
-use crate::formats::options::{DELIMITERS, Format, Options};
+use crate::formats::options::{Apostrophes, DELIMITERS, Format, Options};
 use crate::formats::{invalid, line_at};
 use crate::{Error, Result};
 
@@ -26,6 +26,7 @@ pub struct Sheet {
     pub delimiter: u8,
     pub header: Row,
     quotes: Option<bool>,
+    apostrophes: Option<Apostrophes>,
     /// The first bytes of the rows that are left out.
     skipped: Vec<usize>,
     /// True if the header shows that the writer quotes only where it must. Then `""` is an empty text, and not null.
@@ -77,7 +78,18 @@ impl Sheet {
         let skipped = options.skipped_lines.iter().map(|line| start_of_line(&text, *line)).collect();
         let quotes_sparingly = quotes::quoted_cells(&text[header.span.clone()], delimiter).contains(&false);
         let (format, null) = (options.name.clone(), options.null.clone());
-        let sheet = Sheet { text, delimiter, header, quotes, skipped, quotes_sparingly, format, is_workbook, null };
+        let sheet = Sheet {
+            text,
+            delimiter,
+            header,
+            quotes,
+            apostrophes: options.apostrophes,
+            skipped,
+            quotes_sparingly,
+            format,
+            is_workbook,
+            null,
+        };
         if options.expects_tabs && sheet.header.width() == 1 && sheet.has_other_delimiter(start) {
             let remedy = "use the format `csv`, or `tsv;delimiter=tab` for a single column";
             return Err(sheet.error(&sheet.header, format!("has no tab, but another delimiter; {remedy}")));
@@ -91,7 +103,9 @@ impl Sheet {
 
     /// Returns the cells of the header. Those of columns without a name are empty.
     pub fn names(&self) -> Result<Vec<&str>> {
-        let names: Vec<&str> = self.header.cells.iter().map(|cell| without_guard(trim_invisible(cell))).collect();
+        let cells = || self.header.cells.iter().map(trim_invisible);
+        cells().try_for_each(|cell| self.check_apostrophe(&self.header, cell))?;
+        let names: Vec<&str> = cells().map(|cell| self.unguarded(cell)).collect();
         let count = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
         if count > MAX_COLUMNS {
             return Err(self.error(&self.header, format!("has more than {MAX_COLUMNS} columns")));
@@ -101,6 +115,23 @@ impl Sheet {
             Some(name) => Err(self.error(&self.header, format!("names the column {name:?} twice; rename one"))),
             None => Ok(names[..count].to_vec()),
         }
+    }
+
+    /// Refuses a text whose apostrophe may be data or an export's guard, unless the options say which.
+    pub fn check_apostrophe(&self, row: &Row, text: &str) -> Result<()> {
+        if self.apostrophes.is_some() || without_guard(text) == text {
+            return Ok(());
+        }
+        let remedy = format!(
+            "use the format `{0};apostrophes=remove` if an export has added it, or else `{0};apostrophes=keep`",
+            self.format
+        );
+        Err(self.error(row, format!("has `{text:.80}`, whose apostrophe may guard against a formula; {remedy}")))
+    }
+
+    /// Removes the apostrophe that an export has added, unless the options keep it.
+    pub fn unguarded<'a>(&self, cell: &'a str) -> &'a str {
+        if self.apostrophes == Some(Apostrophes::Keep) { cell } else { without_guard(cell) }
     }
 
     /// Returns the rows from the byte `start` on.
