@@ -102,7 +102,7 @@ def run():
         refused("rooms import bad bad.room", "ARCHIVE_INVALID")
     assert start("pipe", "head -c -1 lab.room | conclave rooms import bad -").wait() and "cut off" in log("pipe")
     assert data("rooms imports bad") == []
-    assert start("full", "conclave rooms export lab - > /dev/full").wait() and "No space" in log("full")
+    assert start("full", "conclave rooms export lab - --secrets > /dev/full").wait() and "No space" in log("full")
 
     for content, saying in UNREADABLE + [(archive(*records), saying) for records, saying in INCONSISTENT]:
         assert saying in (text := send(content)), (saying, text)

@@ -129,7 +129,11 @@ def scopes_guard_rooms_and_secrets():
     admin = "--token " + conclave("token create --project shop --name bo --scope admin")
     refused(f"rooms export lab x.room --secrets {admin}", "secrets")
     refused(f"rooms import x lab.room {admin}", "secrets")
-    conclave(f"rooms fork lab plain {admin}")
+    refused(f"rooms fork lab plain {admin}", "ROOM_HAS_SECRETS")
+    refused("rooms export lab x.room", "--without-secrets")
+    conclave(f"rooms export lab plain.room --without-secrets {admin}")
+    conclave(f"rooms import plain-import plain.room {admin}")
+    conclave(f"rooms fork lab plain --without-secrets {admin}")
     assert call("plain/secrets")["secrets"] == []
     one_room = conclave("token create --project shop --name bo --scope admin --room mine")
     refused(f"rooms fork lab mine --token {one_room}", "SCOPE_MISSING")

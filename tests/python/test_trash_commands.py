@@ -101,6 +101,7 @@ def test_folder_that_a_sync_deleted_comes_back_and_its_name_stays_text(sh):
 
 def test_room_is_locked_copied_from_the_trash_and_purged(tenant, sh):
     sh("conclave room state put lab life --text first")
+    sh("conclave room secrets put lab password swordfish")
     assert sh.json("conclave rooms lock lab")[0]["locked"]
     sh.refused("conclave rooms delete lab", "conclave rooms unlock")
     admin = sh(f"conclave token create --project {tenant.name} --name admin")
@@ -108,7 +109,8 @@ def test_room_is_locked_copied_from_the_trash_and_purged(tenant, sh):
     sh("conclave rooms unlock lab; conclave rooms delete lab; conclave rooms create lab")
     [entry] = sh.json("conclave trash list --kind room")
     sh.refused(f"conclave trash restore lab {entry['id']}", "--to")
-    sh("conclave trash restore lab --to copy")
+    sh.refused("conclave trash restore lab --to copy", "ROOM_HAS_SECRETS", CONCLAVE_TOKEN=admin)
+    sh("conclave trash restore lab --to copy --without-secrets", CONCLAVE_TOKEN=admin)
     assert "first" in sh("conclave room state get copy life")
     sh.refused(f"conclave trash purge lab {entry['id']} --yes", "purge", CONCLAVE_TOKEN=admin)
     assert sh.json("conclave trash purge --all-rooms --kind file --yes") == {"purged": 0}

@@ -3,6 +3,7 @@
 mod api;
 
 mod conditions;
+mod copied_secrets;
 mod crowds;
 mod deleted_projects;
 mod deleted_records;

@@ -7,12 +7,13 @@ use conclave_access::manage::{self, Context};
 use conclave_cluster::access::AccessRefusal;
 use conclave_cluster::apply::apply;
 use conclave_cluster::{Applied, ClusterTable, MetaClientError, MetaCommand, MetaOutcome};
-use conclave_proto::methods::{Call as _, Method};
+use conclave_proto::methods::{Call as _, Method, Scope};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{
-    CreateTokenRequest, ErrorReason, ListApiKeysRequest, ListApiKeysResponse, ListMadeRequest, ListMadeResponse,
+    CreateTokenRequest, DeleteProjectRequest, ErrorReason, ListApiKeysRequest, ListApiKeysResponse, ListMadeRequest,
+    ListMadeResponse, LockRoomRequest, ScanProjectRoomsRequest, ScanProjectRoomsResponse,
 };
-use conclave_types::GroupId;
+use conclave_types::{GroupId, ProjectId};
 use prost::Message;
 use tonic::Status;
 
@@ -41,6 +42,13 @@ pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, req
     let plan = manage::plan(&ctx, method, request.single())?;
     let mut response = plan.response;
     if let Some(command) = &plan.command {
+        if let MetaCommand::ChangeAccess(change) = command
+            && *method == DeleteProjectRequest::METHOD
+            && table.feature_level >= LockRoomRequest::METHOD.feature_level
+            && !table.access.of(&change.project).deleting
+        {
+            Box::pin(check_no_room_is_locked(call, &change.project)).await?;
+        }
         let outcome = commit(authority, &table, command).await?;
         let (by, revision) = (caller.claims.participant.as_str(), outcome.revision.0);
         match command {
@@ -68,6 +76,20 @@ pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, req
     }
     let length = u32::try_from(response.len()).map_err(|_| ApiError::internal("the size of a response"))?;
     Ok([&[0], &length.to_be_bytes()[..], &response].concat().into())
+}
+
+/// Refuses the deletion of a project that has a locked room. The cluster table knows only the project's own lock.
+async fn check_no_room_is_locked(call: &Call<'_>, project: &ProjectId) -> Result<(), Status> {
+    let method = Method { scope: Scope::Operator, ..ScanProjectRoomsRequest::METHOD };
+    let request = ScanProjectRoomsRequest { parent: String::new(), only_locked: true }.encode_to_vec();
+    let found = crate::services::answer_in_project(call, &method, project, &request).await?;
+    let found = ScanProjectRoomsResponse::decode(&found[..]).map_err(|_| ApiError::internal("the locked rooms"))?;
+    let Some(room) = found.rooms.first() else { return Ok(()) };
+    let message = format!(
+        "the room {room} of project {project} is locked against deletion: unlock it with \
+         `conclave rooms unlock {room}`; `conclave rooms list` shows the other locks"
+    );
+    Err(ApiError::new(ErrorReason::DeletionLocked, message).into())
 }
 
 /// Returns a time only for a call that creates a token for one room.

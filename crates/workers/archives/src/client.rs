@@ -43,10 +43,9 @@ impl<'a> Exporter<'a> {
 }
 
 impl<'a> Importer<'a> {
-    /// Starts an import into `room`, or a fork of `source`.
-    pub async fn begin(client: &'a Client, room: &str, source: Option<&str>) -> Result<Self> {
-        let source = source.map(|source| format!("rooms/{source}")).unwrap_or_default();
-        let request = v1::CreateRoomImportRequest { parent: format!("rooms/{room}"), source, ..Default::default() };
+    /// Starts the import of an archive into `room`.
+    pub async fn begin(client: &'a Client, room: &str) -> Result<Self> {
+        let request = v1::CreateRoomImportRequest { parent: format!("rooms/{room}"), ..Default::default() };
         Importer::create(client, request).await
     }
 

@@ -30,9 +30,6 @@ pub struct Position {
     page_token: String,
     /// The file whose remaining records are left out.
     lost_file: Option<String>,
-    /// True once a secret was left out.
-    #[serde(default)]
-    lacks_secrets: bool,
 }
 
 #[derive(Default, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -45,6 +42,15 @@ enum Stage {
     End,
 }
 
+/// The action for a room's secrets.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Secrets {
+    Include,
+    LeaveOut,
+    /// The caller has not chosen, so a room with secrets is not copied.
+    Refuse,
+}
+
 pub struct Export {
     system: Client,
     owner: Client,
@@ -52,7 +58,7 @@ pub struct Export {
     room: String,
     /// Empty, or the id under which the trash holds that room.
     pub trash_id: String,
-    pub includes_secrets: bool,
+    pub secrets: Secrets,
     pub accepts_losses: bool,
 }
 
@@ -64,7 +70,7 @@ impl Export {
             owner,
             room: room.to_owned(),
             trash_id: String::new(),
-            includes_secrets: false,
+            secrets: Secrets::Refuse,
             accepts_losses: false,
         })
     }
@@ -110,6 +116,20 @@ impl Export {
         Ok(records.find(|record| record.entry.as_ref().is_some_and(is_room)).ok_or_else(missing)?.holder_uid)
     }
 
+    /// Refuses a room at once that [`Self::next`] would refuse on reaching its secrets. Needs feature level 5.
+    pub async fn check_secrets(&self) -> Result<()> {
+        if self.secrets != Secrets::Refuse {
+            return Ok(());
+        }
+        let request = ReadRoomRecordsRequest {
+            parent: self.room.clone(),
+            find_secrets: true,
+            trash_id: self.trash_id.clone(),
+            ..Default::default()
+        };
+        if self.system.call_with_retries(request).await?.has_secrets { Err(has_secrets()) } else { Ok(()) }
+    }
+
     /// Returns the id with which `room` is read. The room of the tables never goes to the trash.
     fn trash_id_of(&self, room: &str) -> String {
         if room == self.room { self.trash_id.clone() } else { String::new() }
@@ -136,9 +156,11 @@ impl Export {
             self.system.call_with_retries(keep).await?;
         }
         let mut records = self.page(&self.room, at.room_snapshot.clone(), at, Stage::Tables).await?;
-        let count = records.len();
-        records.retain(|record| self.includes_secrets || !matches!(record.kind, Some(Kind::Secret(_))));
-        at.lacks_secrets |= records.len() < count;
+        let is_secret = |record: &ArchiveRecord| matches!(record.kind, Some(Kind::Secret(_)));
+        if self.secrets == Secrets::Refuse && records.iter().any(is_secret) {
+            return Err(has_secrets());
+        }
+        records.retain(|record| self.secrets == Secrets::Include || !is_secret(record));
         Ok(records)
     }
 
@@ -158,8 +180,8 @@ impl Export {
             parent: room.to_owned(),
             snapshot,
             page: at.page,
-            keep_only: false,
             trash_id: self.trash_id_of(room),
+            ..Default::default()
         };
         let page = self.system.call_with_retries(request).await?;
         let mut records = Vec::new();
@@ -236,11 +258,6 @@ impl Export {
 }
 
 impl Position {
-    /// Returns a warning if the export has ended, and has left out secrets.
-    pub fn secrets_left_out(&self, remedy: &str) -> Option<String> {
-        (self.stage == Stage::End && self.lacks_secrets).then(|| format!("the room's secrets were left out: {remedy}"))
-    }
-
     fn turn_page(&mut self, page_token: String, next: Stage) {
         if page_token.is_empty() {
             self.stage = next;
@@ -265,6 +282,12 @@ pub fn is_table_data(record: &ArchiveRecord) -> bool {
         Some(Kind::Entry(entry)) => entry.key != "owner" && !entry.key.starts_with("receipts/"),
         kind => matches!(kind, Some(Kind::Room(_) | Kind::Content(_) | Kind::File(_))),
     }
+}
+
+fn has_secrets() -> conclave_client::ClientError {
+    let message = "the room has secrets, which the copy would lack: use a credential with the scope secrets, and for \
+        an export also --secrets; or leave them out with --without-secrets (without_secrets in the API)";
+    refusal(ApiError::new(ErrorReason::RoomHasSecrets, message))
 }
 
 fn interrupted(what: &str) -> conclave_client::ClientError {

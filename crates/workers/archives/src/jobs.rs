@@ -12,7 +12,7 @@ use conclave_worker::{Attempt, Job, JobKind, Next, Worker};
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
-use crate::export::{Export, Position};
+use crate::export::Position;
 use crate::records::{self, Import, Record};
 use crate::{invalid, is_temporary, system_client, tables_room, unless};
 
@@ -143,16 +143,11 @@ impl Import {
             self.record.public.size_bytes = 0;
             self.save(transaction).await?;
         }
-        let mut export = Export::new(&self.edge, &self.project, &self.record.public.source)?;
-        export.trash_id.clone_from(&self.record.source_trash_id);
-        export.includes_secrets = self.record.has_secrets;
+        let export = self.record.export_of_source(&self.edge, &self.project)?;
         let mut position = Position::default();
         while !self.record.is_complete {
             let frame = Box::pin(export.next(&mut position)).await?;
             Box::pin(self.write(frame, &[])).await?;
-            if let Some(warning) = position.secrets_left_out("copy it with the scope secrets, or store them again") {
-                self.warn(warning);
-            }
             self.save(Transaction::default()).await?;
         }
         Ok(())

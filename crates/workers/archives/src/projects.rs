@@ -17,6 +17,7 @@ use conclave_proto::v1::{self, ErrorReason};
 use conclave_records::Result;
 use conclave_worker::{Attempt, Job, JobKind, Next, Worker};
 use futures::future::{BoxFuture, try_join_all};
+use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::{system_client, unless};
 
@@ -29,12 +30,31 @@ const SETTLE_MS: u64 = 1_000;
 /// Attempts after which a project that is not being deleted counts as a new one with the same name.
 const MAX_EARLY_ATTEMPTS: u32 = 10;
 const DELETIONS_IN_FLIGHT: usize = 32;
+const SCANS_IN_FLIGHT: usize = 16;
 
 /// Removes what native services keep outside a project's rooms. It must be safe to repeat.
 pub type Cleanup = dyn Fn(Edge, String) -> BoxFuture<'static, Result<()>> + Send + Sync;
 
 pub fn add_jobs(worker: &mut Worker, edge: Edge, cleanup: Arc<Cleanup>) {
     worker.handle(KIND, move |attempt| run(attempt, edge.clone(), cleanup.clone()));
+}
+
+/// Finds a locked room in any shard. A gateway calls this before it marks the project as deleted.
+pub(crate) async fn find_locked_room(
+    ctx: ServiceContext,
+    _: v1::ScanProjectRoomsRequest,
+) -> Result<v1::ScanProjectRoomsResponse> {
+    let system = system_client(&ctx.edge, ctx.project())?;
+    let search =
+        |shard: u32| system.call(v1::ScanProjectRoomsRequest { parent: format!("shards/{shard}"), only_locked: true });
+    let mut found = search(0).await?;
+    let mut others = stream::iter(1..found.shard_count).map(search).buffered(SCANS_IN_FLIGHT);
+    while found.rooms.is_empty()
+        && let Some(next) = others.try_next().await?
+    {
+        found = next;
+    }
+    Ok(found)
 }
 
 /// The second half of `DeleteProject`, which a gateway calls after it has marked the project.
@@ -91,7 +111,8 @@ async fn run(attempt: Attempt, edge: Edge, cleanup: Arc<Cleanup>) -> Result<Next
 }
 
 async fn scan(system: &Client, shard: u32) -> Result<v1::ScanProjectRoomsResponse> {
-    system.call_with_retries(v1::ScanProjectRoomsRequest { parent: format!("shards/{shard}") }).await
+    let request = v1::ScanProjectRoomsRequest { parent: format!("shards/{shard}"), only_locked: false };
+    system.call_with_retries(request).await
 }
 
 async fn delete_room(system: &Client, room: &str) -> Result<()> {

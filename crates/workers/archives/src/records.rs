@@ -13,6 +13,7 @@ use conclave_proto::v1::{ErrorReason, RoomImport, UpdateFileLimitsRequest, Uploa
 use conclave_records::fields::time_of;
 use conclave_records::{Collection, Result, Store, put};
 
+use crate::export::{Export, Secrets};
 use crate::{jobs, system_client};
 
 const MAX_WARNINGS: usize = 100;
@@ -38,7 +39,7 @@ pub struct Record {
     /// The upload of the file whose pieces are arriving.
     #[prost(message, optional, tag = "6")]
     pub upload: Option<Upload>,
-    /// True if the import's creator may handle secrets.
+    /// True if the import's creator may handle secrets, and has not asked to leave them out.
     #[prost(bool, tag = "7")]
     pub has_secrets: bool,
     /// True once the last frame is written.
@@ -50,6 +51,23 @@ pub struct Record {
     /// The id of the fork's source in the trash; empty for a room that exists.
     #[prost(string, tag = "10")]
     pub source_trash_id: String,
+    /// True if the fork's creator has asked to leave out the secrets.
+    #[prost(bool, tag = "11")]
+    pub leaves_out_secrets: bool,
+}
+
+impl Record {
+    /// Returns the reader of the room that a fork copies.
+    pub fn export_of_source(&self, edge: &Edge, project: &str) -> Result<Export> {
+        let mut export = Export::new(edge, project, &self.public.source)?;
+        export.trash_id.clone_from(&self.source_trash_id);
+        export.secrets = match (self.has_secrets, self.leaves_out_secrets) {
+            (_, true) => Secrets::LeaveOut,
+            (true, false) => Secrets::Include,
+            (false, false) => Secrets::Refuse,
+        };
+        Ok(export)
+    }
 }
 
 /// An import that this process works on.

@@ -13,7 +13,7 @@ use conclave_records::restore::{Place, Transfer};
 use conclave_records::{Result, rooms};
 use conclave_types::RoomUid;
 
-use crate::export::{Export, Position};
+use crate::export::{Export, Position, Secrets};
 use crate::identity::MESHAGENT_NAME;
 use crate::{EXPORT_RESTARTS, Importer, frame, records, system_client, unless};
 
@@ -49,7 +49,7 @@ pub async fn room(transfer: &mut Transfer, origin: &str) -> Result<()> {
     let writer = to.edge.own_actor(&to.project).client()?;
     let mut restarts = 0..EXPORT_RESTARTS;
     loop {
-        let mut importer = Importer::begin(&writer, &to.room, None).await?;
+        let mut importer = Importer::begin(&writer, &to.room).await?;
         let Err(error) = Box::pin(copy(from, to, origin, &mut importer)).await else {
             warnings.extend(importer.finish(|_| {}).await?.warnings);
             return Ok(());
@@ -64,7 +64,7 @@ pub async fn room(transfer: &mut Transfer, origin: &str) -> Result<()> {
 /// Sends the whole room to the import, and sets the uid that the new room will have.
 async fn copy(from: &Place, to: &mut Place, origin: &str, importer: &mut Importer<'_>) -> Result<()> {
     let mut export = Export::new(&from.edge, &from.project, &from.path())?;
-    (export.includes_secrets, export.accepts_losses) = (true, true);
+    (export.secrets, export.accepts_losses) = (Secrets::Include, true);
     let mut position = Position::default();
     let mut previous = bytes::Bytes::new();
     let mut has_ended = false;

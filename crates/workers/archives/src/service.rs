@@ -11,14 +11,17 @@ use conclave_proto::v1::room_import::State;
 use conclave_proto::v1::{self, RoomImport};
 use conclave_records::fields::{self, time_of};
 use conclave_records::{Result, rooms};
+use conclave_types::FeatureLevel;
 use uuid::Uuid;
 
-use crate::export::{Export, Position, losses};
+use crate::export::{Export, Position, Secrets, losses};
 use crate::frame::{self, Frame};
 use crate::records::{self, Import, Record};
 use crate::{invalid, is_temporary, jobs, projects, system_client};
 
 const SERVICE: &str = "archives";
+/// Below this level, a copy is refused only when it reaches the secrets.
+const FIND_SECRETS_LEVEL: FeatureLevel = FeatureLevel(5);
 
 pub fn add_methods(services: &mut Services) {
     services.add(SERVICE, export);
@@ -27,6 +30,7 @@ pub fn add_methods(services: &mut Services) {
     services.add(SERVICE, get);
     services.add(SERVICE, list);
     services.add(SERVICE, delete);
+    services.add(SERVICE, projects::find_locked_room);
     services.add(SERVICE, projects::send_job);
     projects::trash::add_methods(services, SERVICE);
 }
@@ -41,12 +45,19 @@ async fn export(ctx: ServiceContext, request: v1::ExportRoomRequest) -> Result<v
     let (mut position, previous) =
         token.ok_or_else(|| fields::invalid("page_token", "is not one that ExportRoom returned"))?;
     let mut export = Export::new(&ctx.edge, ctx.project(), &request.name)?;
-    export.includes_secrets = request.secrets;
+    export.secrets = match (request.secrets, request.without_secrets) {
+        (true, true) => return Err(fields::invalid("without_secrets", "must not be set together with secrets")),
+        (true, false) => Secrets::Include,
+        (false, true) => Secrets::LeaveOut,
+        (false, false) => Secrets::Refuse,
+    };
     export.accepts_losses = request.accept_losses;
+    if request.page_token.is_empty() && ctx.feature_level >= FIND_SECRETS_LEVEL {
+        Box::pin(export.check_secrets()).await?;
+    }
     let frame = Box::pin(export.next(&mut position)).await?;
     let is_last = frame.is_last;
-    let mut warnings = losses(&frame.chunk);
-    warnings.extend(position.secrets_left_out("export with --secrets, which needs the scope secrets"));
+    let warnings = losses(&frame.chunk);
     let data = blocking(move || frame.encode(&previous)).await?;
     let token = (!is_last).then(|| URL_SAFE_NO_PAD.encode(to_json(&(position, frame::checksum(&data)))));
     Ok(v1::ExportRoomResponse { data, next_page_token: token.unwrap_or_default(), warnings })
@@ -67,6 +78,8 @@ async fn create(ctx: ServiceContext, request: v1::CreateRoomImportRequest) -> Re
         export.room_uid().await?;
     } else if !request.source.is_empty() {
         rooms::get(&ctx.actor(), &administered_room(&ctx, &request.source)?).await?;
+    } else if request.without_secrets {
+        return Err(fields::invalid("without_secrets", "must be set only for a fork; export the room without them"));
     }
     if !request.source.is_empty() {
         transaction.send_job(jobs::completion(ctx.project(), &name));
@@ -86,10 +99,14 @@ async fn create(ctx: ServiceContext, request: v1::CreateRoomImportRequest) -> Re
         public,
         room,
         staging,
-        has_secrets: has_secrets(&ctx),
+        has_secrets: has_secrets(&ctx) && !request.without_secrets,
+        leaves_out_secrets: request.without_secrets,
         source_trash_id: request.source_trash_id,
         ..Default::default()
     };
+    if state == State::Running && ctx.feature_level >= FIND_SECRETS_LEVEL {
+        Box::pin(record.export_of_source(&ctx.edge, ctx.project())?.check_secrets()).await?;
+    }
     records::open(&ctx.edge, ctx.project()).create(&record.public.name, &record, transaction).await?;
     Ok(v1::CreateRoomImportResponse { room_import: Some(record.public) })
 }

@@ -152,7 +152,6 @@ async fn project_is_erased_when_its_period_ends_unless_its_return_has_begun() ->
     cluster.wait_for_trash(&[]).await?;
     assert_eq!(cluster.in_shop("GET rooms/lab/files/a", Value::Null).await?, "first");
 
-    cluster.in_shop("POST rooms/lab:lock", json!({})).await?;
     cluster.in_shop("PUT rooms/lab/state/a", json!({"text": "the-content-of-the-shop"})).await?;
     cluster.must("DELETE projects/shop", Value::Null).await?;
     cluster.wait_for_trash(&["STATE_KEPT"]).await?;
@@ -181,6 +180,31 @@ async fn disk_that_nears_its_reserve_erases_the_oldest_project_first() -> Result
     advance(MINUTE).await;
     assert_eq!(cluster.wait_for_trash(&["STATE_KEPT"]).await?[0]["name"], "projects/newer");
     Ok(())
+}
+
+#[tokio::test]
+async fn locked_room_in_any_shard_refuses_the_deletion_of_only_its_own_project() -> Result<()> {
+    let cluster = TestCluster::start().await?;
+    cluster.open_shop("first").await?;
+    cluster.add_room("lab").await?;
+    cluster.must("POST rooms/lab:lock", json!({})).await?;
+    let operator = cluster.owner_token(PROJECT)?;
+    let rooms = Vec::from_iter((0..12).map(|number| format!("room-{number}")));
+    for room in &rooms {
+        cluster.in_shop(&format!("POST rooms/{room}"), Value::Null).await?;
+    }
+    for room in &rooms {
+        cluster.in_shop(&format!("POST rooms/{room}:lock"), json!({})).await?;
+        let refusal = cluster.ask(&operator, "DELETE projects/shop", Value::Null).await?.1;
+        assert_eq!(refusal["reason"], "DELETION_LOCKED");
+        assert!(refusal.to_string().contains(&format!("the room {room} of project shop")), "{refusal}");
+        cluster.in_shop(&format!("POST rooms/{room}:lock"), json!({"unlock": true})).await?;
+    }
+    cluster.wait_for_trash(&[]).await?;
+    for _repeat in 0..2 {
+        cluster.must("DELETE projects/shop", Value::Null).await?;
+    }
+    cluster.wait_for_trash(&["STATE_KEPT"]).await.map(drop)
 }
 
 #[tokio::test]

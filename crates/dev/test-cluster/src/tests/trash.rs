@@ -162,35 +162,6 @@ async fn room_whose_name_is_taken_is_forked_out_without_its_trash() -> Result<()
 }
 
 #[tokio::test]
-async fn fork_and_export_report_the_secrets_that_they_leave_out() -> Result<()> {
-    let cluster = TestCluster::start().await?;
-    cluster.add_room("lab").await?;
-    cluster.must("PUT rooms/lab/secrets/a", json!({"text": "hidden"})).await?;
-    let (admin, owner) = (cluster.scoped_token("ada", "*", &["admin"])?, cluster.owner_token(PROJECT)?);
-    let count = |answer: &Value| answer["warnings"].to_string().matches("secrets were left out").count();
-    for (token, room, secrets) in [(admin, "plain", false), (owner, "whole", true)] {
-        let fork = cluster.ask(&token, &format!("POST rooms/{room}/imports"), json!({"source": "rooms/lab"})).await?.1;
-        let done = until("the fork", async || {
-            let import = cluster.get(fork["roomImport"]["name"].as_str().unwrap()).await?["roomImport"].take();
-            anyhow::ensure!(import["state"] == "STATE_DONE");
-            Ok(import)
-        });
-        let mut warnings = [count(&done.await?), 0];
-        let mut request = json!({"secrets": secrets});
-        loop {
-            let mut page = cluster.ask(&token, "POST rooms/lab:export", request.clone()).await?.1;
-            warnings[1] += count(&page);
-            request["pageToken"] = page["nextPageToken"].take();
-            if request["pageToken"].as_str().is_none_or(str::is_empty) {
-                break;
-            }
-        }
-        assert_eq!(warnings, [usize::from(!secrets); 2], "{room}");
-    }
-    Ok(())
-}
-
-#[tokio::test]
 async fn entry_lasts_for_the_period_of_its_project() -> Result<()> {
     let cluster = TestCluster::start().await?;
     cluster.add_room("lab").await?;

@@ -15,6 +15,9 @@ pub enum ArchivesCommand {
         /// Include the room's secrets, unencrypted
         #[arg(long)]
         secrets: bool,
+        /// Leave out the room's secrets
+        #[arg(long, conflicts_with = "secrets")]
+        without_secrets: bool,
         /// Leave out the files whose content the object store has lost
         #[arg(long)]
         accept_losses: bool,
@@ -32,6 +35,9 @@ pub enum ArchivesCommand {
         room: RoomName,
         /// Name of the new room
         new_room: RoomName,
+        /// Leave out the room's secrets, which otherwise need the scope `secrets`
+        #[arg(long)]
+        without_secrets: bool,
     },
     /// List the imports and forks of the last hour
     Imports {

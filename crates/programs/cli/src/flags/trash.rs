@@ -42,6 +42,9 @@ pub struct RestoreTrashArgs {
     /// Bring one entry back under this path or name; a room is copied to it, like a fork
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub to: Option<String>,
+    /// Copy a room without its secrets, which otherwise need the scope `secrets`
+    #[arg(long, requires = "to", conflicts_with = "room_prefix")]
+    pub without_secrets: bool,
 }
 
 #[derive(Debug, Clone, Args)]

@@ -19,14 +19,16 @@ const COLUMNS: [&str; 6] = ["room", "id", "state", "source_revision", "size_byte
 
 pub async fn run(client: &Client, output: Output, command: ArchivesCommand) -> Result<()> {
     let importer = match command {
-        ArchivesCommand::Export { room, file, secrets, accept_losses } => {
-            let request =
-                v1::ExportRoomRequest { name: format!("rooms/{room}"), secrets, accept_losses, ..Default::default() };
+        ArchivesCommand::Export { room, file, secrets, without_secrets, accept_losses } => {
+            let name = format!("rooms/{room}");
+            let request = v1::ExportRoomRequest { name, secrets, without_secrets, accept_losses, ..Default::default() };
             return export(client, request, &file).await;
         }
         ArchivesCommand::Import { room, file } => import(client, &room, &file).await?,
-        ArchivesCommand::Fork { room, new_room } => {
-            Importer::begin(client, new_room.as_str(), Some(room.as_str())).await?
+        ArchivesCommand::Fork { room, new_room, without_secrets } => {
+            let (parent, source) = (format!("rooms/{new_room}"), format!("rooms/{room}"));
+            let request = v1::CreateRoomImportRequest { parent, source, without_secrets, ..Default::default() };
+            Importer::create(client, request).await?
         }
         ArchivesCommand::Imports { room } => return list(client, output, room).await,
         ArchivesCommand::CancelImport { room, id } => {
@@ -86,7 +88,7 @@ async fn download(client: &Client, request: v1::ExportRoomRequest, to: &mut (dyn
 
 async fn import<'a>(client: &'a Client, room: &RoomName, path: &Path) -> Result<Importer<'a>> {
     let mut reader = Reader::new(open_verified(path)?);
-    let mut importer = Importer::begin(client, room.as_str(), None).await?;
+    let mut importer = Importer::begin(client, room.as_str()).await?;
     loop {
         match reader.next_frame() {
             Ok(Some(frame)) => show_progress(importer.write(frame).await?.size_bytes),

@@ -51,27 +51,31 @@ impl Handler for v1::ReadRoomRecordsRequest {
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
         read(ctx, |ctx| async move {
-            let v1::ReadRoomRecordsRequest { snapshot, page, keep_only, trash_id, .. } = self;
+            let v1::ReadRoomRecordsRequest { snapshot, page, keep_only, find_secrets, trash_id, .. } = self;
             let exports = &ctx.leading.exports;
             if snapshot.is_empty() {
                 let tables = match trash_id.is_empty() {
                     true => ctx.linearizable_snapshot().await?.0,
                     false => ctx.shard.snapshot_with_trashed_room(ctx.room)?,
                 };
+                if find_secrets {
+                    let secrets = conclave_room::read::secrets(&tables, ctx.shard.id(), ctx.room).map_err(broken)?;
+                    return Ok(v1::ReadRoomRecordsResponse { has_secrets: !secrets.is_empty(), ..Default::default() });
+                }
                 let snapshot = format!("{:x}", u128::from_be_bytes(random()?));
                 exports.add(&ctx.claims.project, ctx.room, &snapshot, Pages::new(tables, ctx.shard.id(), ctx.room))?;
-                return Ok(v1::ReadRoomRecordsResponse { snapshot, records: Vec::new(), more: true });
+                return Ok(v1::ReadRoomRecordsResponse { snapshot, more: true, ..Default::default() });
             }
             let pages = exports.find(ctx.room, &snapshot)?;
             if keep_only {
-                return Ok(v1::ReadRoomRecordsResponse { snapshot, records: Vec::new(), more: true });
+                return Ok(v1::ReadRoomRecordsResponse { snapshot, more: true, ..Default::default() });
             }
             let (mut records, more) = ctx.shard.workers().request(move || pages.lock().read(page)).await??;
             if !more {
                 exports.mark_finished(ctx.room, &snapshot);
             }
             records.iter_mut().try_for_each(|record| decrypt(&ctx, record))?;
-            Ok(v1::ReadRoomRecordsResponse { snapshot, records, more })
+            Ok(v1::ReadRoomRecordsResponse { snapshot, records, more, has_secrets: false })
         })
     }
 }
@@ -124,6 +128,14 @@ impl Unary for v1::ScanProjectRoomsRequest {
         let shard = serving.shard(ShardId::from_resource_name(&self.parent)?)?;
         shard.read_barrier().await?;
         let tables = shard.snapshot_tables();
+        let shard_count = serving.shard_count()?.into();
+        if self.only_locked {
+            let shard_id = shard.id();
+            let search = move || conclave_room::read::first_locked_room(&tables, shard_id, &claims.project);
+            let locked = shard.workers().scan(search).await?.map_err(broken)?;
+            let rooms = locked.iter().map(ToString::to_string).collect();
+            return Ok(v1::ScanProjectRoomsResponse { rooms, shard_count });
+        }
         let mut rooms = Vec::new();
         let mut after = None;
         while rooms.len() < MAX_PAGE_SIZE as usize {
@@ -132,7 +144,7 @@ impl Unary for v1::ScanProjectRoomsRequest {
             rooms.push(name.to_string());
             after = Some((uid.slot, name));
         }
-        Ok(v1::ScanProjectRoomsResponse { rooms, shard_count: serving.shard_count()?.into() })
+        Ok(v1::ScanProjectRoomsResponse { rooms, shard_count })
     }
 }
 

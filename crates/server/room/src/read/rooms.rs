@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use conclave_types::{ProjectId, Revision, RoomName, RoomNumber, RoomUid, ShardId, Slot, Timestamp};
 
+use super::next_room_of_project;
 use crate::codec::{Record, damaged};
 use crate::keys::Keys;
 use crate::message::MessageLogSummary;
@@ -147,6 +148,23 @@ pub fn list_rooms(
         }
     }
     Ok(rooms)
+}
+
+/// Returns the first room of a project that is locked against deletion. Reads only the header of each room.
+pub fn first_locked_room(
+    reads: &dyn TableReads,
+    shard: ShardId,
+    project: &ProjectId,
+) -> Result<Option<RoomName>, TableError> {
+    let keys = Keys::new(shard);
+    let mut after = None;
+    while let Some((uid, name)) = next_room_of_project(reads, shard, project, after.as_ref())? {
+        if load::<RoomHeader>(reads, &keys.room_header_key(uid))?.is_some_and(|header| header.is_locked) {
+            return Ok(Some(name));
+        }
+        after = Some((uid.slot, name));
+    }
+    Ok(None)
 }
 
 /// A room's position in the directory of its shard.

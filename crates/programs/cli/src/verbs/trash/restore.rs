@@ -22,8 +22,15 @@ struct Tally {
     errors: Vec<anyhow::Error>,
 }
 
+/// The room to which a deleted one is copied.
+#[derive(Clone, Copy)]
+struct NewRoom<'a> {
+    name: &'a str,
+    without_secrets: bool,
+}
+
 pub async fn run(client: &Client, output: Output, arguments: RestoreTrashArgs) -> Result<()> {
-    let RestoreTrashArgs { room, selection, room_prefix, to } = arguments;
+    let RestoreTrashArgs { room, selection, room_prefix, to, without_secrets } = arguments;
     let mut tally = Tally::default();
     if let Some(prefix) = room_prefix {
         let mut names = BTreeSet::new();
@@ -42,7 +49,10 @@ pub async fn run(client: &Client, output: Output, arguments: RestoreTrashArgs) -
             filter.set_kind(TrashKind::Room);
         }
         tally.count(match (filter.kind(), &to) {
-            (TrashKind::Room, to) => restore_room(client, &parent, filter, to.as_deref()).await,
+            (TrashKind::Room, to) => {
+                let copy = to.as_deref().map(|name| NewRoom { name, without_secrets });
+                restore_room(client, &parent, filter, copy).await
+            }
             (_, to) => {
                 let (parent, new_path) = (parent.clone(), to.clone().unwrap_or_default());
                 let request = v1::RestoreTrashRequest { parent, filter: Some(filter), new_path, ..Default::default() };
@@ -66,7 +76,7 @@ async fn restore_room(
     client: &Client,
     name: &str,
     filter: TrashFilter,
-    copy: Option<&str>,
+    copy: Option<NewRoom<'_>>,
 ) -> Result<v1::RestoreTrashResponse> {
     // Listing needs a further scope, so it is left out if the server can find the entry.
     let by_id = TrashFilter { kind: filter.kind, id: filter.id.clone(), ..Default::default() };
@@ -75,9 +85,14 @@ async fn restore_room(
         false => list(client, name.to_owned(), filter, Some(1)).await?.pop().context(NOTHING)?.id,
     };
     let Some(copy) = copy else { return undelete(client, name, id).await };
-    let parent = rooms::name(&copy.parse::<RoomName>().context("--to")?);
-    let request =
-        v1::CreateRoomImportRequest { parent, source: name.to_owned(), source_trash_id: id, ..Default::default() };
+    let parent = rooms::name(&copy.name.parse::<RoomName>().context("--to")?);
+    let request = v1::CreateRoomImportRequest {
+        parent,
+        source: name.to_owned(),
+        source_trash_id: id,
+        without_secrets: copy.without_secrets,
+        ..Default::default()
+    };
     archives::finish(Importer::create(client, request).await?).await?;
     Ok(v1::RestoreTrashResponse { restored_count: 1, ..Default::default() })
 }
