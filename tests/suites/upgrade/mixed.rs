@@ -21,7 +21,11 @@ pub async fn serve(site: &mut Site, released: &Release, old: usize) -> Result<()
     let old_gateway = cluster.start_extra_gateway_with_binary(&released.binary)?;
     let new_client = connect(&cluster.address(), &token).await?;
     let old_client = connect(&old_gateway.address, &token).await?;
-    let mut old_hosts: Vec<&str> = (0..old).map(|host| cluster.host_address(host)).collect();
+    let mut old_hosts = Vec::new();
+    for host in 0..old {
+        let record = cluster.fetch_host_status_record(host).await?;
+        old_hosts.push(record["node"].as_str().context("the host has no node id")?.to_owned());
+    }
     old_hosts.sort_unstable();
     let old_hosts = old_hosts.join(",");
 

@@ -119,7 +119,8 @@ impl Outgoing {
         response.await.map_err(|error| {
             let cause = describe_with_causes(&error);
             OutgoingError::Failed(match &proxy {
-                Some(proxy) => format!("{cause}; the proxy is {}: check HTTPS_PROXY and NO_PROXY", proxy.uri()),
+                // Tenants read this text, so it omits the proxy's address.
+                Some(_) => format!("{cause}; the request went to a proxy: check HTTPS_PROXY and NO_PROXY"),
                 None => cause,
             })
         })

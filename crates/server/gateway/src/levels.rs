@@ -19,7 +19,8 @@ pub struct Levels(RwLock<Option<Upgrading>>);
 #[derive(Debug)]
 struct Upgrading {
     cluster: FeatureLevel,
-    /// The address of each host, and the highest feature level that the host supports.
+    /// The node id of each host, and the highest feature level that the host supports. Tenants read the id in errors,
+    /// and must not learn the host's address.
     hosts: Vec<(String, FeatureLevel)>,
 }
 
@@ -27,7 +28,7 @@ impl Levels {
     pub fn update(&self, table: &ClusterTable, hints: &LeaderHints) {
         *self.0.write() = (table.feature_level < FeatureLevel::LATEST).then(|| {
             let nodes = table.nodes.values().filter(|node| node.state != NodeState::Gone);
-            let hosts = nodes.map(|node| (node.address.clone(), hints.feature_level_of_host(&node.address))).collect();
+            let hosts = nodes.map(|node| (node.node.to_string(), hints.feature_level_of_host(&node.address))).collect();
             Upgrading { cluster: table.feature_level, hosts }
         });
     }
@@ -46,7 +47,7 @@ impl Levels {
         match &*self.0.read() {
             Some(Upgrading { cluster, hosts }) if method.feature_level > *cluster => {
                 let old = hosts.iter().filter(|(_, level)| *level < method.feature_level);
-                let mut old: Vec<&str> = old.map(|(address, _)| address.as_str()).collect();
+                let mut old: Vec<&str> = old.map(|(node, _)| node.as_str()).collect();
                 old.sort_unstable();
                 Err(ApiError::not_yet_available(method, &old))
             }
@@ -70,14 +71,14 @@ mod tests {
     #[test]
     fn method_above_the_feature_level_fails_and_lists_the_outdated_hosts() {
         let (old, new) = (FeatureLevel::FIRST, FeatureLevel(2));
-        let hosts = [("c:1", old), ("b:1", new), ("a:1", old)].map(|(address, level)| (address.to_owned(), level));
+        let hosts = [("c", old), ("b", new), ("a", old)].map(|(node, level)| (node.to_owned(), level));
         let levels = Levels(RwLock::new(Some(Upgrading { cluster: old, hosts: hosts.into() })));
         assert_eq!(levels.check(&GetQueueRequest::METHOD), Ok(()));
 
         let later = Method { feature_level: new, ..GetQueueRequest::METHOD };
         let error = levels.check(&later).expect_err("a refusal");
         assert_eq!(error.reason, ErrorReason::NotYetAvailable);
-        assert_eq!([&error.metadata["method"], &error.metadata["old_hosts"]], ["GetQueue", "a:1,c:1"]);
+        assert_eq!([&error.metadata["method"], &error.metadata["old_hosts"]], ["GetQueue", "a,c"]);
         assert_eq!(Levels::default().check(&later), Ok(()));
     }
 

@@ -177,8 +177,15 @@ impl<'a> RetryLoop<'a> {
             self.core.instruments.attempts_failed.add(1);
         }
         tracing::debug!(shard = self.shard.0, failure = ?failed.failure, ?next, "attempt failed");
+        let (router, shard) = (&self.core.router, self.shard);
         let final_verdict = || match &failed.failure {
             Failure::Refused(refusal) if refusal.is_from_another_cluster() => Verdict::NoHostAnswered,
+            // The host has named the leader by its address, which tenants must not learn.
+            Failure::Refused(Refusal { leader: Some(named), .. }) => {
+                let leader = router.find_shard_host_by_address_or_uuid(shard, &named.name);
+                let node = leader.map(|leader| leader.node.to_string());
+                Verdict::Pass(ApiError::not_leader(node.as_deref(), named.term).into())
+            }
             _ => failed.status.clone().map_or(Verdict::NoHostAnswered, Verdict::Pass),
         };
         match next {
@@ -356,6 +363,18 @@ mod tests {
             retry_loop.failed(refused(None), Repeat::Idempotent).now_or_never().is_none(),
             "what is known may be old"
         );
+    }
+
+    #[tokio::test]
+    async fn call_that_gives_up_names_the_leader_by_its_node_id_and_never_by_its_address() {
+        let core = Core::new(GatewayOptions::default(), Arc::new(ManualClock::default()));
+        core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
+        for (leader, expected) in [(host(3), Some(host(3).node.to_string())), (host(4), None)] {
+            let mut retry_loop = RetryLoop::after(&core, SHARD, Duration::ZERO, host(1));
+            let ended = retry_loop.failed(refused(Some(&leader)), Repeat::Idempotent).await;
+            let ControlFlow::Break(Verdict::Pass(status)) = ended else { panic!("{ended:?}") };
+            assert_eq!(conclave_proto::status::metadata_of(&status).remove("leader"), expected);
+        }
     }
 
     #[tokio::test]

@@ -54,7 +54,9 @@ pub struct DiskShares {
 
 /// A filling disk, and the projects that it refuses.
 pub struct Verdict {
-    disk: VoterDisk,
+    /// The host's [`DiskShares::public_name`].
+    host: String,
+    space: DiskSpace,
     large: LargeProjects,
 }
 
@@ -100,6 +102,13 @@ impl DiskShares {
         recent.get_or_insert_with(|| (now, self.new_verdict(group).map(Arc::new))).1.clone()
     }
 
+    /// Returns the node id of a disk's host. Tenants read it in errors, and must not learn the host's address.
+    pub fn public_name(&self, disk: &VoterDisk) -> String {
+        let table = self.table.borrow();
+        let node = table.iter().flat_map(|table| table.nodes_not_removed()).find(|node| *node.address == *disk.host);
+        node.map_or_else(|| "unknown".into(), |node| node.node.to_string())
+    }
+
     /// Measures and asks whenever a call has needed the result. Sets no timer otherwise.
     pub async fn run(self: Arc<Self>, shards: HeldShards, hosts: MetaClient, blocking: Blocking) {
         tokio::join!(self.keep_measuring(shards, blocking), self.keep_asking(hosts));
@@ -116,7 +125,7 @@ impl DiskShares {
             self.answers.lock().get(&disk.host).cloned()
         };
         let large = large.filter(|_| disk.space.spare_bytes() < margin_bytes(disk.space))?;
-        Some(Verdict { disk, large })
+        Some(Verdict { host: self.public_name(&disk), space: disk.space, large })
     }
 
     async fn keep_measuring(&self, shards: HeldShards, blocking: Blocking) {
@@ -171,7 +180,7 @@ impl DiskShares {
 impl Verdict {
     /// Fails with `DISK_FULL` if the disk refuses `project`.
     pub fn check(&self, project: &ProjectId) -> Result<(), Fault> {
-        let Verdict { disk: VoterDisk { host, space }, large } = self;
+        let Verdict { host, space, large } = self;
         let Some(stored) = large.stored_bytes.get(project.as_str()) else { return Ok(()) };
         let message = format!(
             "project {project} stores more than its share of the filling disk of host {host} ({} MiB; the share is {} \
@@ -185,7 +194,7 @@ impl Verdict {
 
     /// True in the first half of the margin, in which a refused project may still finish the work that it has begun.
     pub fn lets_work_finish(&self) -> bool {
-        self.disk.space.spare_bytes() >= margin_bytes(self.disk.space) / 2
+        self.space.spare_bytes() >= margin_bytes(self.space) / 2
     }
 }
 

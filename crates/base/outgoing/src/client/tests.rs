@@ -53,6 +53,17 @@ async fn request_goes_through_the_proxy_and_only_the_proxy_sees_its_password() {
     assert!(connect.concat().contains("YWRhOnB3") && !request.concat().contains("YWRhOnB3"));
 }
 
+#[tokio::test]
+async fn failure_of_the_proxy_names_its_setting_and_not_its_address() {
+    // This socket holds its port, and refuses connections.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let proxies = ProxySettings { url: format!("http://{}", closed.local_addr().unwrap()), ..Default::default() };
+    let outgoing = Outgoing { tls: OnceCell::from(tls_configs("id.invalid").0), proxies, ..Outgoing::unrestricted() };
+    let error = outgoing.send(get("https://id.invalid/keys")).await.unwrap_err().to_string();
+    assert!(error.contains("HTTPS_PROXY") && !error.contains("127.0.0.1"), "{error}");
+}
+
 fn get(url: &str) -> Request<Bytes> {
     Request::get(url).body(Bytes::new()).unwrap()
 }

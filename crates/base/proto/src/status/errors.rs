@@ -213,6 +213,7 @@ impl ApiError {
         ApiError::share_used(holder, "memory of a gateway (gateway.memory_mib)")
     }
 
+    /// `host` is a node id, because tenants must not learn the addresses of hosts.
     pub fn disk_full(host: &str, reserve_bytes: u64, free_bytes: u64) -> Self {
         let (reserve, free) = (reserve_bytes.div_ceil(1 << 20), free_bytes >> 20);
         let message = format!(
@@ -242,7 +243,7 @@ impl ApiError {
         ApiError::new(ErrorReason::Unimplemented, format!("{what} is not served by this version"))
     }
 
-    /// Error for a method that needs a newer version on all hosts. `old_hosts` lists the addresses of hosts that are
+    /// Error for a method that needs a newer version on all hosts. `old_hosts` lists the node ids of hosts that are
     /// not known to support the method, and may be empty.
     pub fn not_yet_available(method: &Method, old_hosts: &[&str]) -> Self {
         let (name, level, old_hosts) = (method.name, method.feature_level, old_hosts.join(","));

@@ -26,7 +26,7 @@ impl Shard {
         if !adds_data(operation) || (claims.rooms == AccessibleRooms::System && serves_deletions(operation)) {
             return Ok(None);
         }
-        let claim = || self.group.claim_disk_space(operation.payload_bytes()).map_err(disk_full);
+        let claim = || self.group.claim_disk_space(operation.payload_bytes()).map_err(|disk| self.disk_full(&disk));
         let claimed = self.check_disk_share(claims, operation).and_then(|()| claim());
         claimed.or_else(|fault| was_applied().map_err(broken)?.then_some(None).ok_or(fault))
     }
@@ -40,12 +40,12 @@ impl Shard {
 
     /// Fails with `DISK_FULL` while the shard takes no new data.
     pub fn check_disk_space(&self) -> Result<(), Fault> {
-        self.group.claim_disk_space(0).map(drop).map_err(disk_full)
+        self.group.claim_disk_space(0).map(drop).map_err(|disk| self.disk_full(&disk))
     }
-}
 
-fn disk_full(VoterDisk { host, space }: VoterDisk) -> Fault {
-    Fault::disk_full(&host, space.reserve_bytes, space.free_bytes)
+    fn disk_full(&self, disk: &VoterDisk) -> Fault {
+        Fault::disk_full(&self.parts.disk_shares.public_name(disk), disk.space.reserve_bytes, disk.space.free_bytes)
+    }
 }
 
 /// True for the writes that need the lease of a job.

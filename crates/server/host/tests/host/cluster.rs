@@ -289,6 +289,12 @@ impl Cluster {
         &self.seeds[host].address
     }
 
+    pub fn node_id(&self, host: usize) -> String {
+        let table = self.table_of(host).expect("a table");
+        let node = table.nodes_not_removed().find(|node| node.address == self.address(host));
+        node.expect("a listed host").node.to_string()
+    }
+
     pub fn table(&self) -> TableWatch {
         self.client.table()
     }

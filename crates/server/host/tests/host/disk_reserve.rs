@@ -106,8 +106,9 @@ async fn leader_keeps_the_reserve_of_a_follower_unless_it_is_used_up() {
         let (_, sent) =
             cluster.retry_on_current_leader("lab", "ada", async |ada| ada.send(items(JOBS, &["new"])).await).await;
         if let Err(error) = &sent {
-            let host = cluster.address((leader + 1) % 3);
+            let host = cluster.node_id((leader + 1) % 3);
             assert!(format!("{error:?}").contains(&format!("`conclave node drain {host}`")), "{error:?}");
+            assert!(!format!("{error:?}").contains(cluster.address((leader + 1) % 3)), "{error:?}");
         }
         assert_eq!(sent.is_err().then(|| refusal(sent)), is_refused.then_some(DiskFull), "{space:?}");
     }

@@ -61,8 +61,9 @@ async fn filling_disk_refuses_the_large_project_and_lets_it_finish_and_delete() 
     let small = add_small_project(&cluster, 1, &large).await;
     let status = write_until(&large, Result::is_err).await.unwrap_err();
     let (metadata, project) = (metadata_of(&status), cluster.claims("ada").project.to_string());
-    assert_eq!((reason(&status), &metadata["project"], &*metadata["host"]), (DiskFull, &project, cluster.address(0)));
-    assert!(status.message().contains(&project) && status.message().contains(cluster.address(0)), "{status:?}");
+    assert_eq!((reason(&status), &metadata["project"], &metadata["host"]), (DiskFull, &project, &cluster.node_id(0)));
+    assert!(status.message().contains(&project) && status.message().contains(&cluster.node_id(0)), "{status:?}");
+    assert!(!format!("{status:?}").contains(cluster.address(0)), "{status:?}");
     let reported = cluster.status(0).await.large_projects.unwrap().stored_bytes;
     assert_eq!(Vec::from_iter(reported.into_keys()), [project]);
     small.call(put("key", "1")).await.unwrap();
@@ -89,7 +90,7 @@ async fn leader_refuses_the_projects_that_fill_a_followers_disk() {
     let follower = (cluster.leader("lab").await.0 + 1) % 3;
     cluster.engine(follower).set_disk_space(disk(90_000));
     let status = write_until(&large, Result::is_err).await.unwrap_err();
-    assert_eq!((reason(&status), &*metadata_of(&status)["host"]), (DiskFull, cluster.address(follower)));
+    assert_eq!((reason(&status), &metadata_of(&status)["host"]), (DiskFull, &cluster.node_id(follower)));
     small.call(put("key", "1")).await.unwrap();
     cluster.engine(follower).set_disk_space(disk(1_000_000));
     write_until(&large, Result::is_ok).await.unwrap();
