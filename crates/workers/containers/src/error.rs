@@ -32,6 +32,7 @@ pub fn limit_reached(limit: usize, message: &str) -> ClientError {
 }
 
 pub fn of_backend(error: BackendError) -> ClientError {
+    tracing::debug!(?error, "a call to the container back end has failed");
     let reason = match &error {
         BackendError::Invalid { field, problem } => return invalid(field, problem),
         // A container appears during a start only if an earlier, interrupted start is still under way in the engine.
