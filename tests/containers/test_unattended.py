@@ -77,6 +77,8 @@ class Cluster(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         line = f"dev --ephemeral --hosts 1 --shards 1 --containers --container-folder {FOLDER}/mounts {cls.flags}"
+        if engine.CLIENT == "podman":
+            line += " --container-allowed-images localhost/*"
         server = subprocess.Popen([*SERVER, *line.split()], env=ENV, text=True, stdout=subprocess.PIPE)
         cls.addClassCleanup(lambda: (server.terminate(), server.communicate(timeout=60), shutil.rmtree(FOLDER / "mounts")))
         exports = next(line for line in server.stdout if line.strip().startswith("export"))
@@ -212,7 +214,7 @@ class Jobs(Cluster):
 
 
 class Confinement(Cluster):
-    flags = "--outgoing-allow 10.78.0.0/24"
+    flags = "--outgoing-allow 10.78.0.0/24,11.0.0.4/32"
 
     def test_home_is_writable_and_has_the_files_of_the_image(self):
         room = new_room("homes")
@@ -235,12 +237,15 @@ class Confinement(Cluster):
     def test_shared_memory_is_as_large_as_the_memory(self):
         self.assertEqual(shell(new_room("shared"), "dd if=/dev/zero of=/dev/shm/a bs=1M count=100 2>/dev/null; echo fits"), "fits")
 
-    def test_private_addresses_need_the_list(self):
+    def test_private_addresses_and_those_of_the_machine_need_the_list(self):
         # Every address is a server of this test: on the engine's machine, or in a namespace that stands for another.
         far = "ip netns exec far"
         lines = ["ip netns add far", "ip link add near type veth peer name far netns far", "ip link set near up", f"{far} ip link set far up"]
         for network in ("10.77.0", "10.78.0", "11.0.0"):
             lines += [f"ip address add {network}.1/24 dev near", f"{far} ip address add {network}.2/24 dev far"]
+        lines += ["ip address add 11.0.0.3/24 dev near", "ip address add 11.0.0.4/24 dev near"]
+        # The machine publishes a private server at a public address, as an engine does for the port of a container.
+        lines += ["iptables -t nat -I PREROUTING -d 11.0.0.3 -j DNAT --to-destination 10.77.0.2"]
         for line in lines:
             subprocess.check_call(line.split())
         other = subprocess.Popen([*far.split(), "busybox", "nc", "-ll", "-p", "9000", "-e", "true"])
@@ -250,14 +255,15 @@ class Confinement(Cluster):
         self.addCleanup(own.shutdown)
 
         room = new_room("networks")
-        targets = "conclave.internal 10.77.0.1 10.77.0.2 10.78.0.1 10.78.0.2 11.0.0.1 11.0.0.2"
+        allowed = ["10.78.0.1", "10.78.0.2", "11.0.0.2", "11.0.0.4"]
+        targets = " ".join(["conclave.internal", "10.77.0.1", "10.77.0.2", "11.0.0.1", "11.0.0.3", *allowed])
         visits = f"for host in {targets}; do ! nc -w 2 $host 9000 -e true 2>/dev/null || echo reached $host; done"
         reached = lambda output: re.findall(r"^reached (\S+)", output, re.MULTILINE)
-        self.assertEqual(reached(shell(room, visits)), targets.split()[3:])
+        self.assertEqual(reached(shell(room, visits)), allowed)
         shell(room, "nc conclave.internal 7080 -e true")
         cli(f"room files put {room} - app/Dockerfile", given=f"FROM {IMAGE}\nRUN {visits}")
         built = attempt(f"room container image build {room} localhost/app:1 app")
-        self.assertEqual(reached(built.stdout + built.stderr), targets.split()[3:])
+        self.assertEqual(reached(built.stdout + built.stderr), allowed)
 
 
 if __name__ == "__main__":

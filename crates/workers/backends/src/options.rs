@@ -38,7 +38,7 @@ impl Default for Limits {
 /// The addresses to which containers on a Docker engine may connect, beside their project's containers and DNS.
 #[derive(Clone, Debug, Default)]
 pub struct Reach {
-    /// The ranges that are not public.
+    /// The ranges that are not public. The machine's own addresses are refused too.
     pub refused: Vec<Ipv4Net>,
     /// The exceptions to `refused`.
     pub allowed: Vec<Ipv4Net>,

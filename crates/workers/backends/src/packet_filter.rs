@@ -1,10 +1,10 @@
-//! Keeps the containers of a Docker engine out of private networks, with a table of the machine's nftables.
+//! Keeps the containers of a Docker engine away from their machine and private networks, with a table of nftables.
 //!
 //! The table only refuses packets, so the engine's own rules and the machine's firewall still apply to the rest.
 //!
 //! ```text
-//! input    from a bridge ─► machine: its listed ports pass ─┐
-//! forward  from a bridge to another interface ──────────────┴► outside: replies, and public or listed targets pass
+//! input    from a bridge ──────────────────────► machine: its listed ports pass ─┐
+//! forward  from a bridge to another interface ─► outside: public targets pass ───┴► listed: those and replies pass
 //! ```
 
 mod netlink;
@@ -21,6 +21,7 @@ use self::netlink::{Batch, Hook, Interface, Test, Verdict};
 pub const FILTERED: &str = "filtered";
 const MACHINE: &str = "machine";
 const OUTSIDE: &str = "outside";
+const LISTED: &str = "listed";
 
 /// The rules for one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,24 +57,29 @@ impl PacketFilter {
 
     /// Tests the target that the container has named, because the engine translates the ports that it publishes.
     fn add_targets(&self, batch: &mut Batch) {
-        batch.add_chain(OUTSIDE, None);
-        batch.add_rule(OUTSIDE, &[Test::Reply], Verdict::Accept);
-        let public = self.refused.iter().map(|range| Test::TargetOutside(*range));
-        batch.add_rule(OUTSIDE, &Vec::from_iter([Test::Ipv4].into_iter().chain(public)), Verdict::Accept);
+        batch.add_chain(LISTED, None);
+        batch.add_rule(LISTED, &[Test::Reply], Verdict::Accept);
         for range in &self.allowed {
-            batch.add_rule(OUTSIDE, &[Test::Ipv4, Test::TargetIn(*range)], Verdict::Accept);
+            batch.add_rule(LISTED, &[Test::Ipv4, Test::TargetIn(*range)], Verdict::Accept);
         }
         for server in &self.servers {
             let tests = [Test::Ipv4, Test::TargetIn((*server.ip(), 32)), Test::Port(server.port())];
-            batch.add_rule(OUTSIDE, &tests, Verdict::Accept);
+            batch.add_rule(LISTED, &tests, Verdict::Accept);
         }
-        batch.add_rule(OUTSIDE, &[], Verdict::Reject);
+        batch.add_rule(LISTED, &[], Verdict::Reject);
+
+        batch.add_chain(OUTSIDE, None);
+        // A translated target is a port that the machine publishes, also if its address is public.
+        let public = self.refused.iter().map(|range| Test::TargetOutside(*range));
+        let tests = Vec::from_iter([Test::Ipv4, Test::TargetUntranslated].into_iter().chain(public));
+        batch.add_rule(OUTSIDE, &tests, Verdict::Accept);
+        batch.add_rule(OUTSIDE, &[], Verdict::Goto(LISTED));
 
         batch.add_chain(MACHINE, None);
         for port in &self.machine_ports {
             batch.add_rule(MACHINE, &[Test::Ipv4, Test::Port(*port)], Verdict::Accept);
         }
-        batch.add_rule(MACHINE, &[], Verdict::Goto(OUTSIDE));
+        batch.add_rule(MACHINE, &[], Verdict::Goto(LISTED));
     }
 
     /// The engine itself keeps the bridges of different projects apart.

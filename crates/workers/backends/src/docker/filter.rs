@@ -99,6 +99,8 @@ impl Docker {
                     found.filter_map(|found| if let SocketAddr::V4(v4) = found { Some(v4) } else { None }).collect();
             }
             filter.servers.extend(&*addresses);
+            // `/etc/hosts` often gives the machine's own name a loopback address, while containers find another in DNS.
+            filter.machine_ports.extend(addresses.iter().any(|found| found.ip().is_loopback()).then_some(server.1));
         }
         Ok(())
     }

@@ -52,6 +52,8 @@ pub enum Test<'a> {
     Reply,
     TargetIn(Range),
     TargetOutside(Range),
+    /// No rule of the machine has changed the connection's target.
+    TargetUntranslated,
     Port(u16),
 }
 
@@ -116,14 +118,16 @@ impl Test<'_> {
     fn steps(self) -> Vec<Vec<u8>> {
         const PROTOCOL_FAMILY: u32 = 15;
         const DIRECTION: u32 = 1;
+        const STATUS: u32 = 2;
+        const TARGET_TRANSLATED: u32 = 1 << 5;
         const TARGET_PORT: u32 = 12;
         const TARGET_ADDRESS: u32 = 20;
         let of_packet = |key| step("meta", &[number(1, REGISTER), number(2, key)]);
+        let of_connection = |key| step("ct", &[number(1, REGISTER), number(2, key)]);
         let of_first_packet = |key| step("ct", &[number(1, REGISTER), number(2, key), attribute(3, &[0])]);
         let target = |operator, (address, bits): Range| {
             let mask = u32::MAX.unbounded_shl(32 - u32::from(bits.min(32))).to_be_bytes();
-            let masking = [number(1, REGISTER), number(2, REGISTER), number(3, 4), value(4, &mask), value(5, &[0; 4])];
-            vec![of_first_packet(TARGET_ADDRESS), step("bitwise", &masking), compare(operator, &address.octets())]
+            vec![of_first_packet(TARGET_ADDRESS), keep_bits(mask), compare(operator, &address.octets())]
         };
         match self {
             Test::Interface(side, name) => {
@@ -131,9 +135,12 @@ impl Test<'_> {
                 vec![of_packet(side as u32), compare(EQUAL, start.as_bytes())]
             }
             Test::Ipv4 => vec![of_packet(PROTOCOL_FAMILY), compare(EQUAL, &[2])],
-            Test::Reply => vec![step("ct", &[number(1, REGISTER), number(2, DIRECTION)]), compare(EQUAL, &[1])],
+            Test::Reply => vec![of_connection(DIRECTION), compare(EQUAL, &[1])],
             Test::TargetIn(range) => target(EQUAL, range),
             Test::TargetOutside(range) => target(UNEQUAL, range),
+            Test::TargetUntranslated => {
+                vec![of_connection(STATUS), keep_bits(TARGET_TRANSLATED.to_ne_bytes()), compare(EQUAL, &[0; 4])]
+            }
             Test::Port(port) => vec![of_first_packet(TARGET_PORT), compare(EQUAL, &port.to_be_bytes())],
         }
     }
@@ -156,6 +163,10 @@ fn message(kind: u16, flags: u16, attributes: &[u8]) -> Vec<u8> {
     let length = (HEADER_BYTES + 4 + attributes.len()) as u32;
     let header = [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &(REQUEST | flags).to_ne_bytes(), &[0; 8]].concat();
     [&header[..], &[INET, 0], &NFTABLES.to_be_bytes(), attributes].concat()
+}
+
+fn keep_bits(mask: [u8; 4]) -> Vec<u8> {
+    step("bitwise", &[number(1, REGISTER), number(2, REGISTER), number(3, 4), value(4, &mask), value(5, &[0; 4])])
 }
 
 fn compare(operator: u32, with: &[u8]) -> Vec<u8> {
