@@ -1,4 +1,4 @@
-"""The kernel confines the engines of a table server, and `doctor` says where it cannot."""
+"""The kernel confines the engines of a table server, and the server and `doctor` say where it cannot."""
 
 import json
 import os
@@ -88,6 +88,23 @@ def test_engine_builds_a_vector_index_on_threads_and_the_next_one_loads_it(clust
         conclave rooms create other; conclave room sql create other d
     """)
     assert cluster.sh.json("conclave room table search lab t --vector '[700, 0]' --limit 1")[0]["id"] == 700
+
+
+def test_server_warns_at_its_start_only_on_a_kernel_without_landlock(cluster):
+    cluster.start()
+    cluster.sh("conclave rooms create lab")
+
+    def warnings(name, prefix):
+        server = cluster.spawn("tables", f"{prefix} conclave tables")
+        # The server checks the kernel before it takes calls.
+        until("a database", lambda: cluster.sh.succeeds(f"conclave room sql create lab {name}"))
+        server.stop()
+        return [line for line in server.log().splitlines() if "confine" in line]
+
+    assert warnings("usual", "") == []
+    files, memory = warnings("without", without(cluster, LANDLOCK_CALLS))
+    assert all(word in files for word in ("WARN", "cluster token", "landlock"))
+    assert "memory" in memory
 
 
 def test_engine_runs_on_a_kernel_without_the_means_and_doctor_names_each(cluster):

@@ -16,6 +16,8 @@ mod directory;
 
 mod server;
 
+pub mod confinement;
+
 mod storage;
 
 mod cleanup;

@@ -33,7 +33,7 @@ use tokio::time::{sleep, timeout};
 use tracing::info;
 use uuid::Uuid;
 
-use crate::directory;
+use crate::{confinement, directory};
 
 /// File name of the engine's program.
 pub const PROGRAM: &str = "conclave-tables";
@@ -106,6 +106,7 @@ impl Server {
             tempfile::Builder::new().prefix("conclave-tables-").permissions(private).tempdir_in(&options.cache)?;
         let options = Options { cache: cache.path().to_owned(), ..options };
         edge.closing().run_until_cancelled(wait_for_file(&options.program)).await;
+        edge.closing().run_until_cancelled(confinement::report(options.clone())).await;
         while !edge.closing().is_cancelled() {
             let tenure = Arc::new(Tenure {
                 id: Uuid::new_v4().simple().to_string(),
