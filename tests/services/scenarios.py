@@ -145,6 +145,25 @@ def key_of_a_service_needs_an_api_key_and_ends_with_it_while_its_log_stays(clust
     assert [kept["log"] for kept in cluster.cli("services logs keyed app")] == [f"{key}\n"]
 
 
+def secrets_of_a_service_are_closed_to_added_variables_and_commands(cluster):
+    cluster.occupied("closed")
+    assert cluster.attempt("room secrets put closed word hidden").returncode == 0
+    admin = cluster.attempt("token create --name ada --room closed", *OPERATOR).stdout.strip()
+    for name, needed, more in [
+        ("plain", "", {}),
+        ("secret", "admin, keys and secrets", {"environment": [{"name": "A", "secret": {"id": "word"}}]}),
+        ("token", "admin, keys and secrets", {"environment": [{"name": "A", "token": {"identity": "a", "api": {"admin": {}}}}]}),
+        ("account", "an API key", {"run_as": {"email": "default@a"}}),
+    ]:
+        cluster.deploy("closed", name, container=lasting("true", on_demand=True, **more))
+        if needed:
+            cluster.refused(needed, f"services run closed {name} --env B=1", token=admin)
+        made = cluster.cli(f"services run closed {name} {'' if needed else '--env B=1'}", token=admin)["container"]
+    cluster.refused("API key", f"room container exec closed {made} -- env", token=admin)
+    cluster.cli("services run closed account --env B=1")
+    cluster.raw("DELETE", "closed")
+
+
 def services_of_a_room_find_each_other_and_have_their_own_resources(cluster):
     cluster.occupied("pair")
     limit = "cd /sys/fs/cgroup; cat memory.max memory/memory.limit_in_bytes >/tmp/index.html; httpd -p 8000 -h /tmp"
@@ -157,6 +176,7 @@ def services_of_a_room_find_each_other_and_have_their_own_resources(cluster):
 
 ALL = [
     key_of_a_service_needs_an_api_key_and_ends_with_it_while_its_log_stays,
+    secrets_of_a_service_are_closed_to_added_variables_and_commands,
     services_of_a_room_find_each_other_and_have_their_own_resources,
     schedule_wakes_a_worker_that_writes_a_file_and_is_gone_once_the_room_is_quiet,
     program_that_crashes_at_once_restarts_with_growing_pauses,

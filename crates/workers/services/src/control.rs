@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use conclave_auth::Rank;
 use conclave_containers::Containers;
 use conclave_edge::{ServiceContext, refusal};
 use conclave_proto::status::ApiError;
@@ -15,9 +14,10 @@ use tokio::time::{Instant, sleep};
 use crate::goal::{self, Unchanged};
 use crate::images::Images;
 use crate::launch;
+use crate::manage::authorize;
 use crate::observe::{open_name, status};
 use crate::records::{RoomServices, SERVICES, serves};
-use crate::spec::Spec;
+use crate::spec::{Container, Spec};
 
 const CAUSE: &str = "service";
 /// Ends well before the time limit of an edge's call.
@@ -64,10 +64,11 @@ pub async fn start_container(
     if service.paused || !spec.is_on_demand() {
         return Err(invalid("name", "must name a service that has container.on_demand and is not paused"));
     }
-    // A variable can make the program run any code.
-    let has_key = spec.container.iter().any(|container| container.api_key.is_some());
-    if has_key && !request.environment.is_empty() && ctx.rank < Rank::Project {
-        return Err(refusal(ApiError::scope_missing("an API key, to add variables to a service with api_key")));
+    // A variable can make the program run any code, so it needs the rights of a deployment.
+    if !request.environment.is_empty() && spec.container.iter().any(Container::is_privileged) {
+        authorize(&ctx, &spec).map_err(|error| {
+            refusal(ApiError { message: format!("{}; or add no variables", error.message), ..error })
+        })?;
     }
     let mut run = Box::pin(launch::prepare(&room, &service, &spec)).await?.unwrap_or_default();
     run.environment = request.environment.into_iter().chain(run.environment).collect();

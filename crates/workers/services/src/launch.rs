@@ -65,7 +65,7 @@ pub fn outline(spec: &Spec, container: &Container) -> RunContainerRequest {
         mounts: container.storage.as_ref().map(mounts).unwrap_or_default(),
         writable_root: container.writable_root_fs == Some(true),
         private: container.private != Some(false),
-        sealed: container.api_key.is_some(),
+        sealed: container.has_secrets_of_project(),
         memory_mib: spec.number(MEMORY),
         cpu_millis: spec.number(CPU),
         stop_seconds: spec.number(STOP_TIME),

@@ -226,7 +226,7 @@ async fn settle(room: &RoomServices, id: &str) {
 }
 
 /// Requires that the caller gains nothing by what the service gets.
-fn authorize(ctx: &ServiceContext, spec: &Spec) -> std::result::Result<(), ApiError> {
+pub fn authorize(ctx: &ServiceContext, spec: &Spec) -> std::result::Result<(), ApiError> {
     if ctx.rank >= Rank::Project {
         return Ok(());
     }

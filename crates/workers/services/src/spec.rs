@@ -316,6 +316,19 @@ impl Container {
         has_mount || self.api_key.is_some() || self.run_as.is_some()
     }
 
+    /// True if the program gets a key or a secret that belongs to the whole project.
+    pub fn has_secrets_of_project(&self) -> bool {
+        self.api_key.is_some() || self.run_as.is_some() || self.secrets.iter().any(|ids| !ids.is_empty())
+    }
+
+    /// True if the program gets a secret, or more access than an agent's token for its room.
+    pub fn is_privileged(&self) -> bool {
+        let gives_more = |variable: &Variable| {
+            variable.secret.is_some() || variable.token.as_ref().is_some_and(|token| token.api.is_some())
+        };
+        self.has_secrets_of_project() || self.reaches_project() || self.environment.iter().flatten().any(gives_more)
+    }
+
     /// Splits the command as a shell does. Returns `None` if a quote is not closed.
     pub fn arguments(&self) -> Option<Vec<String>> {
         shlex::split(self.command.as_deref().unwrap_or_default())
