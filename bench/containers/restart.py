@@ -37,6 +37,7 @@ def compare(binary: str) -> None:
 
 def main(binary: str) -> None:
     command = [*engine.server_command(binary), "dev", "--ephemeral", "--containers"]
+    command += ["--container-allowed-images", "localhost/*"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as dev:
         try:
             exports = next(line for line in dev.stdout or [] if "export " in line)

@@ -7,6 +7,7 @@ import shlex
 import signal
 import subprocess
 import termios
+import threading
 import time
 import unittest
 import urllib.request
@@ -81,6 +82,7 @@ def shell(room, script, more="--files /data"):
 
 def setUpModule():
     shared = f"--containers --container-folder {FOLDER}/mounts --container-images default={IMAGE},busybox={IMAGE}"
+    shared += " --container-allowed-images localhost/*,127.0.0.1:5000/*"
     servers.append(start(f"dev --ephemeral --hosts 1 --shards 1 {shared}", stderr=LOG))
     exports = next(line for line in servers[0].stdout if line.strip().startswith("export"))
     ENV.update(word.split("=", 1) for word in exports.split() if word.startswith("CONCLAVE_"))
@@ -229,6 +231,32 @@ class Containers(unittest.TestCase):
         container(f"image cancel yard {build['id']}")
         self.assertEqual(listed("image jobs yard"), [push])
 
+    def test_credential_for_one_room_changes_no_image_of_another(self):
+        own, shared = f"--token {token('admin', more='--room mine')}", "127.0.0.1:5000/shared:1"
+        for room in ("mine", "theirs"):
+            cli(f"rooms create {room}")
+            put(room, "app/Dockerfile", f"FROM {IMAGE}\nENV WORD={room}")
+
+        def word(room, tag):
+            return container(f"run {room} {tag} --wait -- sh -c", "echo $WORD")
+
+        container(f"image build theirs {shared} app")
+        container(f"image save theirs {shared} shared.tar")
+        cli(f"room files get theirs shared.tar {FOLDER}/shared.tar")
+        cli(f"room files put mine {FOLDER}/shared.tar shared.tar")
+        changes = (f"build mine {shared} app", f"build mine {IMAGE} app", "load mine shared.tar", f"delete mine {shared}")
+        for change in (*changes, f"pull mine {shared}", f"push mine {shared}"):
+            refused("the whole project shares", f"image {change} {own}")
+        self.assertEqual(word("mine", shared), "theirs")
+
+        container(f"image build mine localhost/own:1 app {own}")
+        self.assertEqual(word("mine", "localhost/own:1"), "mine")
+        self.assertEqual(["localhost/own:1" in container(f"image list {room}") for room in ("mine", "theirs")], [True, False])
+        refused("no such image", "run theirs localhost/own:1")
+        cli("rooms delete theirs")
+        cli(f"rooms delete mine --purge --token {token('admin', 'purge')}")
+        until(lambda: "localhost/own" not in engine.run("images"))
+
 
 class Folders(unittest.TestCase):
     def test_private_files_and_folders_stay_in_step_and_a_growing_file_arrives(self):
@@ -264,6 +292,20 @@ class Folders(unittest.TestCase):
         cli("room files delete work again/c")
         found = shell("work", "cd /data; stat -c %i a; ls; cat link b", mount)
         self.assertEqual((found.split(), file("work", "again/c")), ([inode, "a", "b", "empty", "link", "1", "2"], ""))
+
+    def test_start_that_outlasts_its_lease_keeps_its_folders(self):
+        cli("rooms create paused")
+        known, gateway = set(FOLDER.glob("mounts/*/files/*/last-pass")), servers[1]
+        running = start(f"room container --address {SECOND} run paused default --files /data --wait -- touch /data/result")
+        until(lambda: set(FOLDER.glob("mounts/*/files/*/last-pass")) - known)
+        gateway.send_signal(signal.SIGSTOP)
+        # The lease lasts 6 s, and the worker's first check is due after 5 s.
+        resume = threading.Timer(10, gateway.send_signal, [signal.SIGCONT])
+        resume.start()
+        self.addCleanup(resume.join)
+        errors = running.communicate(timeout=120)[1]
+        self.assertEqual(running.returncode, 0, errors)
+        self.assertIn("result", cli("room files list paused"))
 
     def test_project_storage_needs_rights_over_the_project_or_its_consent(self):
         shell("work", "echo shared >/all/a", "--project-files /all=team")

@@ -58,6 +58,7 @@ def start_cluster():
         import engine
 
         command = [*engine.server_command(BINARY), "dev", *FLAGS.split(), "--containers"]
+        command += ["--container-allowed-images", "localhost/*,127.0.0.1:5000/*"]
         environment["DOCKER_HOST"] = os.environ["DOCKER_HOST"]
     dev = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True)
     atexit.register(dev.wait)

@@ -30,7 +30,7 @@ use self::engine::{CALL_TIMEOUT, Engine, failure, patient};
 use crate::error::or_gone;
 
 use crate::{
-    Backend, BackendError, Chunks, Connection, Container, ContainerSpec, DockerOptions, Exec, Images, Labels, Logs,
+    Backend, BackendError, Chunks, Connection, Container, ContainerSpec, DockerOptions, Exec, ImageScope, Labels, Logs,
     Process, State, Stop, Tool, labels, streams,
 };
 
@@ -155,11 +155,7 @@ impl Backend for Docker {
                 self.remove(&container.id).await?;
             }
         }
-        for image in self.list_images(project).await? {
-            for tag in image.tags {
-                self.delete_image(project, &tag).await?;
-            }
-        }
+        self.images(&ImageScope::of_project(project)).await?.delete_with_all_owners().await?;
         self.remove_network(project).await?;
         self.renew_filter(false).await
     }

@@ -26,8 +26,8 @@ pub use kubernetes::kubernetes;
 pub use options::{Capabilities, DockerOptions, GATEWAY_HOST, KubernetesOptions, Limits, Reach};
 pub use packet_filter::{FILTERED, PacketFilter};
 pub use port::{
-    Backend, Build, Chunks, Connection, Container, Exec, ExecOutput, Image, Images, Input, Logs, Process, State, Stop,
-    TerminalSize, Tool,
+    Backend, Build, Chunks, Connection, Container, Exec, ExecOutput, Image, ImageScope, Images, Input, Logs, Process,
+    State, Stop, TerminalSize, Tool,
 };
 pub use spec::{ContainerSpec, Credential, Labels, Mount, Source};
 pub use validation::check;

@@ -88,34 +88,65 @@ pub enum Tool<'a> {
 #[async_trait]
 pub trait Images {
     /// Lists the images, ordered by id.
-    async fn list_images(&self, project: &str) -> Result<Vec<Image>, BackendError>;
+    async fn list_images(&self, scope: &ImageScope) -> Result<Vec<Image>, BackendError>;
 
-    async fn pull_image(&self, project: &str, tag: &str, credentials: &[Credential]) -> Result<Chunks, BackendError>;
+    async fn pull_image(
+        &self,
+        scope: &ImageScope,
+        tag: &str,
+        credentials: &[Credential],
+    ) -> Result<Chunks, BackendError>;
 
-    async fn build_image(&self, project: &str, build: Build) -> Result<Chunks, BackendError>;
+    async fn build_image(&self, scope: &ImageScope, build: Build) -> Result<Chunks, BackendError>;
 
     /// Returns an archive in the format of `docker save`, and no progress.
-    async fn save_image(&self, project: &str, tag: &str) -> Result<Chunks, BackendError>;
+    async fn save_image(&self, scope: &ImageScope, tag: &str) -> Result<Chunks, BackendError>;
 
-    async fn load_image(&self, project: &str, archive: Chunks) -> Result<Chunks, BackendError>;
+    async fn load_image(&self, scope: &ImageScope, archive: Chunks) -> Result<Chunks, BackendError>;
 
-    async fn push_image(&self, project: &str, tag: &str, credentials: &[Credential]) -> Result<Chunks, BackendError>;
+    async fn push_image(
+        &self,
+        scope: &ImageScope,
+        tag: &str,
+        credentials: &[Credential],
+    ) -> Result<Chunks, BackendError>;
 
     /// Deletes a tag, or all tags of the image with this id.
-    async fn delete_image(&self, project: &str, image: &str) -> Result<(), BackendError>;
+    async fn delete_image(&self, scope: &ImageScope, image: &str) -> Result<(), BackendError>;
+
+    /// Deletes all images of the scope's owner, and none of its project.
+    async fn delete_own_images(&self, _scope: &ImageScope) -> Result<(), BackendError> {
+        Ok(())
+    }
 
     /// Lets the next use of an image look its tag up again, if the image came from a registry.
-    async fn outdate_image(&self, _project: &str, _image: &str) -> Result<(), BackendError> {
+    async fn outdate_image(&self, _scope: &ImageScope, _image: &str) -> Result<(), BackendError> {
         Ok(())
     }
 
     /// Returns the id of the image that a container would get now, unless only a start can tell. May pull it.
     async fn image_id(
         &self,
-        project: &str,
+        scope: &ImageScope,
         image: &str,
         credentials: &[Credential],
     ) -> Result<Option<String>, BackendError>;
+}
+
+/// The images that a caller sees: first those that its project shares, then those of one owner within the project.
+#[derive(Clone, Debug, Default)]
+pub struct ImageScope {
+    pub project: String,
+    /// Any text. An empty one owns no images.
+    pub owner: String,
+    /// True if the caller builds, loads, pushes and deletes the project's images; otherwise only the owner's.
+    pub shares: bool,
+}
+
+impl ImageScope {
+    pub fn of_project(project: &str) -> Self {
+        Self { project: project.into(), owner: String::new(), shares: true }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -17,6 +17,8 @@ pub struct ContainerSpec {
     pub project: String,
     pub labels: Labels,
     pub image: String,
+    /// The [owner](crate::ImageScope::owner) whose images the container may use beside those of its project.
+    pub image_owner: String,
     pub credentials: Vec<Credential>,
     /// Program and arguments, which replace the image's entry point. If empty, the image decides.
     pub command: Vec<String>,

@@ -42,7 +42,7 @@ async fn beside_engine() -> Result<()> {
         trash: folder.path().join("trash"),
         reach: None,
         capabilities: Capabilities::None,
-        allowed_images: AllowedImages::default(),
+        allowed_images: format!("localhost/*,{REGISTRY}/*").parse().map_err(anyhow::Error::msg)?,
         relay_to: Some("127.0.0.1:7080".parse()?),
         limits: Limits { memory_bytes: 64 << 20, cpu_millis: 900, processes: 40 },
     };
@@ -58,6 +58,8 @@ async fn beside_engine() -> Result<()> {
     }
     // Podman 4.3 sometimes kills a build's RUN step while other containers start or stop.
     Box::pin(images(backend)).await?;
+    let without_list = docker(DockerOptions { allowed_images: AllowedImages::default(), ..options.clone() });
+    Box::pin(unlisted_registry_is_refused(&*without_list)).await;
     tokio::try_join!(Box::pin(containers(backend)), Box::pin(bad_specs(backend)))?;
     let usual = docker(DockerOptions { capabilities: Capabilities::Usual, ..options.clone() });
     for (id, backend, code) in [("none", backend, 1), ("usual", &*usual, 0)] {
@@ -72,7 +74,7 @@ async fn beside_engine() -> Result<()> {
     assert_eq!(docker(DockerOptions { cluster: "other".into(), ..options }).list(&Labels::new()).await?, []);
     for project in ["a", "b"] {
         backend.remove_project(project).await?;
-        assert_eq!(backend.list_images(project).await?, []);
+        assert_eq!(backend.list_images(&scope(project)).await?, []);
     }
     assert_eq!(backend.list(&Labels::new()).await?, []);
     assert_eq!(folder.path().join("mounts").read_dir()?.count(), 0);
@@ -156,34 +158,39 @@ async fn images(backend: &dyn Backend) -> Result<()> {
     let own = "localhost/own:1";
     let remote = &format!("{REGISTRY}/app:1");
     let tags = async |project| {
-        anyhow::Ok(backend.list_images(project).await?.into_iter().flat_map(|image| image.tags).collect::<Vec<_>>())
+        anyhow::Ok(
+            backend.list_images(&scope(project)).await?.into_iter().flat_map(|image| image.tags).collect::<Vec<_>>(),
+        )
     };
 
     // The build fails if it reaches the hosts' port.
     build(backend, "a", own, format!("FROM {BUSYBOX}\nRUN ! nc 127.0.0.1 7100")).await?;
     build(backend, "a", remote, format!("FROM {own}\nLABEL word=1")).await?;
-    assert_eq!(backend.list_images("b").await?, []);
+    assert_eq!(backend.list_images(&scope("b")).await?, []);
     for error in [
         backend.run(ContainerSpec { image: own.into(), ..spec("foreign", "b", "true") }).await.err(),
         build(backend, "b", "copy", format!("FROM scratch\nCOPY --from={own} / /")).await.err(),
-        backend.save_image("b", own).await.err(),
-        backend.delete_image("b", &backend.list_images("a").await?[0].id).await.err(),
-        backend.delete_image("b", BUSYBOX).await.err(),
-        text(backend.push_image("b", remote, &[]).await).await.err(),
+        backend.save_image(&scope("b"), own).await.err(),
+        backend.delete_image(&scope("b"), &backend.list_images(&scope("a")).await?[0].id).await.err(),
+        backend.delete_image(&scope("b"), BUSYBOX).await.err(),
+        text(backend.push_image(&scope("b"), remote, &[]).await).await.err(),
     ] {
         assert!(matches!(error, Some(BackendError::NoImage { .. })), "{error:?}");
     }
 
-    text(backend.load_image("b", backend.save_image("a", own).await?).await).await?;
+    text(backend.load_image(&scope("b"), backend.save_image(&scope("a"), own).await?).await).await?;
     assert_eq!(tags("b").await?, [own]);
-    backend.delete_image("b", own).await?;
+    backend.delete_image(&scope("b"), own).await?;
     let garbage = stream::iter([Ok("no archive".into())]).boxed();
-    assert!(matches!(backend.load_image("b", garbage).await, Err(BackendError::Invalid { field: "archive", .. })));
+    assert!(matches!(
+        backend.load_image(&scope("b"), garbage).await,
+        Err(BackendError::Invalid { field: "archive", .. })
+    ));
     while TcpStream::connect(REGISTRY).await.is_err() {
         ensure!(registry.try_wait()?.is_none(), "the registry has ended");
     }
-    text(backend.push_image("a", remote, &[]).await).await?;
-    text(backend.pull_image("b", remote, &[]).await).await?;
+    text(backend.push_image(&scope("a"), remote, &[]).await).await?;
+    text(backend.pull_image(&scope("b"), remote, &[]).await).await?;
     assert_eq!(tags("b").await?, [remote.as_str()]);
     assert_eq!(tags("a").await?.len(), 2);
 
@@ -191,10 +198,25 @@ async fn images(backend: &dyn Backend) -> Result<()> {
         "printf 'FROM {BUSYBOX}\\nONBUILD RUN true' | BUILDAH_FORMAT=docker $TEST_ENGINE build -t localhost/trigger -"
     );
     ensure!(Command::new("sh").args(["-c", &make]).output()?.status.success());
-    text(backend.load_image("b", backend.save_image("b", "localhost/trigger").await?).await).await?;
+    text(backend.load_image(&scope("b"), backend.save_image(&scope("b"), "localhost/trigger").await?).await).await?;
     let error = build(backend, "b", own, "FROM localhost/trigger".into()).await.unwrap_err();
     assert!(error.to_string().contains("has ONBUILD"), "{error}");
     Ok(())
+}
+
+/// The registry gives its image to the machine without a login, and the project `a` has that image.
+async fn unlisted_registry_is_refused(backend: &dyn Backend) {
+    let remote = &format!("{REGISTRY}/app:1");
+    for error in [
+        backend.run(ContainerSpec { image: remote.clone(), ..spec("unlisted", "c", "true") }).await.err(),
+        build(backend, "c", "copy", format!("FROM {remote}")).await.err(),
+        text(backend.pull_image(&scope("c"), remote, &[]).await).await.err(),
+        text(backend.push_image(&scope("a"), remote, &[]).await).await.err(),
+    ] {
+        assert!(format!("{error:?}").contains("containers.allowed_images lacks"), "{error:?}");
+    }
+    let is_podman = std::env::var("TEST_ENGINE").is_ok_and(|engine| engine == "podman");
+    assert_eq!(backend.pull_image(&scope("c"), BUSYBOX, &[]).await.is_err(), is_podman);
 }
 
 fn spec(id: &str, project: &str, script: &str) -> ContainerSpec {
@@ -205,6 +227,10 @@ fn spec(id: &str, project: &str, script: &str) -> ContainerSpec {
         command: shell(script),
         ..Default::default()
     }
+}
+
+fn scope(project: &str) -> ImageScope {
+    ImageScope::of_project(project)
 }
 
 fn shell(script: &str) -> Vec<String> {
@@ -241,7 +267,7 @@ async fn exec(backend: &dyn Backend, script: &str, terminal: Option<TerminalSize
 
 async fn build(backend: &dyn Backend, project: &str, tag: &str, dockerfile: String) -> Result<String, BackendError> {
     let build = Build { tag: tag.into(), context: stream::empty().boxed(), dockerfile, credentials: Vec::new() };
-    text(backend.build_image(project, build).await).await
+    text(backend.build_image(&scope(project), build).await).await
 }
 
 async fn text(chunks: Result<Chunks, BackendError>) -> Result<String, BackendError> {

@@ -6,7 +6,7 @@
 use std::future::ready;
 use std::time::Duration;
 
-use conclave_backends::{BackendError, Container, State, Stop};
+use conclave_backends::{BackendError, Container, ImageScope, State, Stop};
 use conclave_edge::Transaction;
 use conclave_proto::v1::GetRunRequest;
 use conclave_worker::{Dispatch, Event, Job, JobKind, Next, Worker};
@@ -159,7 +159,9 @@ async fn forget_room(containers: Containers, job: Job) -> Result<Next> {
     let engine = containers.engine().await?;
     let uid: String = job.input()?;
     logs::delete_room(&engine.edge, &job.project, &uid).await?;
-    forget_copies(&engine, &format!("{}.{uid}.", job.project)).await.map(|()| Next::Done)
+    forget_copies(&engine, &format!("{}.{uid}.", job.project)).await?;
+    let scope = ImageScope { project: job.project, owner: uid, shares: false };
+    engine.backend.delete_own_images(&scope).await.map(|()| Next::Done).map_err(of_backend)
 }
 
 async fn forget_copies(engine: &Engine, prefix: &str) -> Result<()> {

@@ -90,7 +90,7 @@ impl Containers {
                 (conclave_backends::docker(options.for_docker(cluster, socket, &root)), Some(root))
             }
             BackendOptions::Kubernetes { namespace, sidecar_image, sidecar_pull_secrets, pod_spec } => {
-                let allowed_images = options.allowed_images.clone();
+                let allowed_images = options.allowed_with_replacements();
                 let kubernetes = KubernetesOptions {
                     cluster,
                     namespace,

@@ -1,5 +1,7 @@
 //! Handlers of `ImageService`.
 //!
+//! A credential for all rooms changes the images that the project shares. Any other has only those of its room.
+//!
 //! A job runs in the gateway that started it, so that its logins are never stored. Other gateways read its record.
 
 mod job;
@@ -8,6 +10,7 @@ mod work;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_backends::ImageScope;
 use conclave_edge::{ServiceContext, Stored, Transaction};
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_records::rooms;
@@ -39,7 +42,8 @@ async fn list(
     ctx: ServiceContext,
     request: v1::ListImagesRequest,
 ) -> Result<v1::ListImagesResponse> {
-    let mut images = engine.backend.list_images(ctx.project()).await.map_err(of_backend)?;
+    let scope = scope(&ctx, &request.parent).await?;
+    let mut images = engine.backend.list_images(&scope).await.map_err(of_backend)?;
     let next_page_token = keep_page(&mut images, |image| &image.id, request.page_size, &request.page_token)?;
     let convert =
         |conclave_backends::Image { id, tags, size_bytes, labels }| v1::ContainerImage { id, tags, size_bytes, labels };
@@ -51,7 +55,8 @@ async fn delete(
     ctx: ServiceContext,
     request: v1::DeleteImageRequest,
 ) -> Result<v1::DeleteImageResponse> {
-    engine.backend.delete_image(ctx.project(), &request.image).await.map_err(of_backend)?;
+    let scope = scope(&ctx, &request.parent).await?;
+    engine.backend.delete_image(&scope, &request.image).await.map_err(of_backend)?;
     Ok(v1::DeleteImageResponse {})
 }
 
@@ -60,9 +65,10 @@ async fn start_job(
     ctx: ServiceContext,
     request: v1::StartImageJobRequest,
 ) -> Result<v1::StartImageJobResponse> {
-    let prefix = prefix(&ctx, &request.parent).await?;
+    let scope = scope(&ctx, &request.parent).await?;
+    let prefix = prefix_of_jobs(&scope);
     let record = Record::new(&request, ctx.claims.participant.as_str(), ctx.edge.now_ms());
-    let work = Box::pin(Work::prepare(engine.clone(), &ctx.claims, request)).await?;
+    let work = Box::pin(Work::prepare(engine.clone(), &ctx.claims, scope, request)).await?;
     let message = record.to_message();
     Box::pin(job::start(engine.records(ctx.project()), &prefix, record, work.progress())).await?;
     Ok(v1::StartImageJobResponse { job: Some(message) })
@@ -90,7 +96,7 @@ async fn list_jobs(
     ctx: ServiceContext,
     request: v1::ListImageJobsRequest,
 ) -> Result<v1::ListImageJobsResponse> {
-    let prefix = prefix(&ctx, &request.parent).await?;
+    let prefix = prefix_of_jobs(&scope(&ctx, &request.parent).await?);
     let records = engine.records(ctx.project());
     let (jobs, next_page_token) = Box::pin(records.page(&prefix, request.page_size, request.page_token)).await?;
     let jobs = jobs.into_iter().map(|(_, stored)| Record::current(stored).to_message()).collect();
@@ -117,10 +123,15 @@ async fn read(engine: &Engine, ctx: &ServiceContext, key: &str) -> Result<Stored
 async fn key(ctx: &ServiceContext, name: &str) -> Result<String> {
     let malformed = || invalid("name", "must be rooms/{room}/image-jobs/{job}");
     let (parent, id) = name.rsplit_once("/image-jobs/").ok_or_else(malformed)?;
-    Ok(prefix(ctx, parent).await? + id)
+    Ok(prefix_of_jobs(&scope(ctx, parent).await?) + id)
+}
+
+async fn scope(ctx: &ServiceContext, parent: &str) -> Result<ImageScope> {
+    let owner = rooms::get(&ctx.actor(), &room_of(parent)?).await?.uid;
+    Ok(ImageScope { project: ctx.project().into(), owner, shares: ctx.claims.covers_all_rooms() })
 }
 
 /// Returns the start of the keys of a room's jobs.
-async fn prefix(ctx: &ServiceContext, parent: &str) -> Result<String> {
-    Ok(format!("image-jobs/{}/", rooms::get(&ctx.actor(), &room_of(parent)?).await?.uid))
+fn prefix_of_jobs(scope: &ImageScope) -> String {
+    format!("image-jobs/{}/", scope.owner)
 }

@@ -75,6 +75,10 @@ impl Options {
         self.images.get(name).or(self.images.get(&filled)).cloned().unwrap_or(filled)
     }
 
+    pub(crate) fn allowed_with_replacements(&self) -> AllowedImages {
+        self.allowed_images.clone().offering(self.images.values())
+    }
+
     /// `root` is the cluster's own folder.
     pub(crate) fn for_docker(&self, cluster: String, socket: PathBuf, root: &Path) -> DockerOptions {
         DockerOptions {
@@ -89,7 +93,7 @@ impl Options {
                 servers: vec![self.gateway_in_containers(), self.smtp_in_containers()],
             }),
             capabilities: self.capabilities,
-            allowed_images: self.allowed_images.clone(),
+            allowed_images: self.allowed_with_replacements(),
             limits: self.limits,
         }
     }

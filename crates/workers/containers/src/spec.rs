@@ -157,7 +157,10 @@ impl Start<'_> {
         let mut spec = outline(&engine.options, request);
         Box::pin(self.complete_mounts(&mut spec.mounts)).await?;
         let group = format!("{}/{}", name.room, run.room_uid);
-        Ok(ContainerSpec { id: name.key(), project: name.project.clone(), labels, environment, group, ..spec })
+        // The room's participants must not choose the code that gets the project's secrets.
+        let image_owner = if request.sealed { String::new() } else { run.room_uid.clone() };
+        let project = name.project.clone();
+        Ok(ContainerSpec { id: name.key(), project, labels, environment, group, image_owner, ..spec })
     }
 
     fn ca_path(self) -> &'static str {

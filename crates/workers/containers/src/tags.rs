@@ -1,9 +1,9 @@
 //! Looks the tags of a service's images up again, for a deployment or a restart.
 
-use conclave_backends::State;
+use conclave_backends::{ImageScope, State};
 use conclave_proto::v1::RunContainerRequest;
 use conclave_proto::v1::container_mount::Source;
-use conclave_records::ALL_ROOMS;
+use conclave_records::{ALL_ROOMS, rooms};
 
 use crate::error::of_backend;
 use crate::name::{PROJECT, ROOM, SERVICE, label};
@@ -20,18 +20,23 @@ impl Containers {
                 images.push(image);
             }
         }
+        let scope = ImageScope::of_project(project);
         for image in images {
-            engine.backend.outdate_image(project, &engine.options.image(image)).await.map_err(of_backend)?;
+            engine.backend.outdate_image(&scope, &engine.options.image(image)).await.map_err(of_backend)?;
         }
         Ok(())
     }
 
     /// Returns the id of the image that the container would get now, unless only a start can tell. May pull it.
-    pub async fn image_id(&self, project: &str, request: &RunContainerRequest) -> Result<Option<String>> {
+    pub async fn image_id(&self, project: &str, room: &str, request: &RunContainerRequest) -> Result<Option<String>> {
         let engine = self.engine().await?;
         Box::pin(engine.edge.require_effects()).await?;
         let image = engine.options.image(&request.image);
-        engine.backend.image_id(project, &image, &credentials(&request.logins)).await.map_err(of_backend)
+        let mut scope = ImageScope::of_project(project);
+        if room != ALL_ROOMS && !request.sealed {
+            scope.owner = rooms::get(&engine.edge.own_actor(project), room).await?.uid;
+        }
+        engine.backend.image_id(&scope, &image, &credentials(&request.logins)).await.map_err(of_backend)
     }
 
     /// Returns the ids of the images that a service runs in a room, or with `-` in all rooms.

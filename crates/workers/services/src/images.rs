@@ -61,6 +61,6 @@ impl Images<'_> {
         let Some(container) = &spec.container else { return Ok(None) };
         let mut request = outline(spec, container);
         request.logins = Secrets::open(self.room, container).await?.logins().await?;
-        self.containers.image_id(&self.room.actor.project, &request).await
+        self.containers.image_id(&self.room.actor.project, &self.room.room, &request).await
     }
 }

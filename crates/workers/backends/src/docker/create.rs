@@ -16,7 +16,7 @@ use super::init::FirstProcess;
 use super::{Docker, archive};
 use crate::labels::{self, IDENTITY, Identity};
 use crate::reference::Reference;
-use crate::{BackendError, Capabilities, ContainerSpec, Limits, Source, resolver};
+use crate::{BackendError, Capabilities, ContainerSpec, ImageScope, Limits, Source, resolver};
 
 /// The period of CPU quotas.
 pub const CPU_PERIOD_MICROS: i64 = 100_000;
@@ -91,7 +91,8 @@ impl Docker {
     }
 
     async fn resolve(&self, spec: &ContainerSpec, image: &str) -> Result<String, BackendError> {
-        Box::pin(self.images(&spec.project).await?.resolve(&Reference::parse(image)?, &spec.credentials)).await
+        let scope = ImageScope { project: spec.project.clone(), owner: spec.image_owner.clone(), shares: false };
+        Box::pin(self.images(&scope).await?.resolve(&Reference::parse(image)?, &spec.credentials)).await
     }
 
     async fn create_labelled(

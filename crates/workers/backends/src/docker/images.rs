@@ -11,19 +11,18 @@ use futures::{SinkExt, StreamExt, TryStreamExt, future, stream};
 use super::create::{CPU_PERIOD_MICROS, cpu_quota_micros};
 use super::dockerfile::{self, Piece};
 use super::engine::{Client, patient, verbatim};
-use super::project_images::{ProjectImages, Transfer};
+use super::project_images::{ProjectImages, Transfer, shared};
 use super::{Docker, archive};
-use crate::error::or_gone;
 use crate::reference::Reference;
-use crate::{BackendError, Build, Chunks, Credential, Image, Images};
+use crate::{BackendError, Build, Chunks, Credential, Image, ImageScope, Images};
 
 /// The fewest digits by which an image id can be abbreviated.
 const SHORT_ID_DIGITS: usize = 12;
 
 #[async_trait]
 impl Images for Docker {
-    async fn list_images(&self, project: &str) -> Result<Vec<Image>, BackendError> {
-        let images = self.images(project).await?;
+    async fn list_images(&self, scope: &ImageScope) -> Result<Vec<Image>, BackendError> {
+        let images = self.images(scope).await?;
         let mut own = Vec::new();
         for image in images.client.list_images(None::<ListImagesOptions>).await.map_err(verbatim)? {
             let tags: Vec<String> = image.repo_tags.iter().filter_map(|tag| images.public_name(tag)).collect();
@@ -37,19 +36,26 @@ impl Images for Docker {
         Ok(own)
     }
 
-    async fn pull_image(&self, project: &str, tag: &str, credentials: &[Credential]) -> Result<Chunks, BackendError> {
+    async fn pull_image(
+        &self,
+        scope: &ImageScope,
+        tag: &str,
+        credentials: &[Credential],
+    ) -> Result<Chunks, BackendError> {
         let image = Reference::parse(tag)?;
-        let images = self.images(project).await?;
+        let images = self.images(scope).await?;
         if image.is_local() {
             images.find(&image).await?;
             return Ok(line(format!("{image} is present")));
         }
+        images.check_pull(&image).await?;
         images.transfer(Transfer::Pull, image, credentials)
     }
 
-    async fn build_image(&self, project: &str, build: Build) -> Result<Chunks, BackendError> {
-        let images = self.images(project).await?;
-        let tag = images.stored_name(&parse_tag(&build.tag)?);
+    async fn build_image(&self, scope: &ImageScope, build: Build) -> Result<Chunks, BackendError> {
+        let images = self.images(scope).await?;
+        let tag = images.name_for_new(&parse_tag(&build.tag)?, &images.engine_names().await?)?;
+        let project = &scope.project;
         let (pieces, modes) = dockerfile::parse(&build.dockerfile)?;
         let dockerfile = Box::pin(resolve_images(&self.options.folder, &images, pieces, &build.credentials)).await?;
         let context = archive::with_dockerfile(&self.options.folder, build.context, dockerfile, modes).await?;
@@ -88,18 +94,19 @@ impl Images for Docker {
         Ok(stream::select(lines, stream::once(forward).filter_map(|()| future::ready(None))).boxed())
     }
 
-    async fn save_image(&self, project: &str, tag: &str) -> Result<Chunks, BackendError> {
+    async fn save_image(&self, scope: &ImageScope, tag: &str) -> Result<Chunks, BackendError> {
         let image = parse_tag(tag)?;
-        let images = self.images(project).await?;
+        let images = self.images(scope).await?;
         let name = images.find(&image).await?;
         let saved = patient(&images.client).export_image(&name, None::<ExportImageOptions>).map_err(verbatim).boxed();
         Ok(archive::rename_images(&self.options.folder, saved, Box::new(move |_| Ok(image.to_string()))).await?.0)
     }
 
-    async fn load_image(&self, project: &str, archive: Chunks) -> Result<Chunks, BackendError> {
-        let images = self.images(project).await?;
+    async fn load_image(&self, scope: &ImageScope, archive: Chunks) -> Result<Chunks, BackendError> {
+        let images = self.images(scope).await?;
         let client = patient(&images.client);
-        let rename = Box::new(move |tag: &str| Ok(images.stored_name(&parse_tag(tag)?)));
+        let taken = images.engine_names().await?;
+        let rename = Box::new(move |tag: &str| images.name_for_new(&parse_tag(tag)?, &taken));
         let (archive, tags) = archive::rename_images(&self.options.folder, archive, rename).await?;
         let body = bollard::body_try_stream(archive.map_err(std::io::Error::other));
         let mut steps = client.import_image(ImportImageOptions::default(), body, None).boxed();
@@ -107,40 +114,52 @@ impl Images for Docker {
         Ok(line(format!("Loaded {}", tags.join(", "))))
     }
 
-    async fn push_image(&self, project: &str, tag: &str, credentials: &[Credential]) -> Result<Chunks, BackendError> {
-        self.images(project).await?.transfer(Transfer::Push, parse_tag(tag)?, credentials)
+    async fn push_image(
+        &self,
+        scope: &ImageScope,
+        tag: &str,
+        credentials: &[Credential],
+    ) -> Result<Chunks, BackendError> {
+        let (images, image) = (self.images(scope).await?, parse_tag(tag)?);
+        // After a push, a pull may replace the image.
+        if !scope.shares && images.find(&image).await? != images.own_name(&image) {
+            return Err(shared(&image));
+        }
+        images.transfer(Transfer::Push, image, credentials)
     }
 
-    async fn outdate_image(&self, project: &str, image: &str) -> Result<(), BackendError> {
-        Ok(self.images(project).await?.outdate(&Reference::parse(image)?)?)
+    async fn outdate_image(&self, scope: &ImageScope, image: &str) -> Result<(), BackendError> {
+        Ok(self.images(scope).await?.outdate(&Reference::parse(image)?)?)
     }
 
     async fn image_id(
         &self,
-        project: &str,
+        scope: &ImageScope,
         image: &str,
         credentials: &[Credential],
     ) -> Result<Option<String>, BackendError> {
-        let images = self.images(project).await?;
+        let images = self.images(scope).await?;
         let name = Box::pin(images.resolve(&Reference::parse(image)?, credentials)).await?;
         Ok(images.id(&name).await?.as_deref().map(super::state::image_id))
     }
 
-    async fn delete_image(&self, project: &str, image: &str) -> Result<(), BackendError> {
+    async fn delete_image(&self, scope: &ImageScope, image: &str) -> Result<(), BackendError> {
         let digits = image.trim_start_matches("sha256:");
         let mut tags = vec![image.to_owned()];
         if digits.len() >= SHORT_ID_DIGITS && digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            let mut own = self.list_images(project).await?.into_iter();
+            let mut own = self.list_images(scope).await?.into_iter();
             tags =
                 own.find(|own| own.id.trim_start_matches("sha256:").starts_with(digits)).map_or(tags, |own| own.tags);
         }
-        let images = self.images(project).await?;
+        let images = self.images(scope).await?;
         for tag in tags {
-            let image = Reference::parse(&tag)?;
-            let removed = or_gone(images.untag(&images.stored_name(&image)).await)?;
-            removed.ok_or_else(|| image.missing("the project has no such image"))?;
+            images.delete(&Reference::parse(&tag)?).await?;
         }
         Ok(())
+    }
+
+    async fn delete_own_images(&self, scope: &ImageScope) -> Result<(), BackendError> {
+        self.images(scope).await?.delete_own().await
     }
 }
 

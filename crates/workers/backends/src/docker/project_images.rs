@@ -2,7 +2,11 @@
 //!
 //! The project's `registry/path:tag` is stored as `conclave.invalid/PROJECT/registry/path:tag`. An image has its public
 //! name only during a pull or a push, under a lock. Names below `localhost/` that the project lacks are the operator's.
+//!
+//! The images of an [owner](ImageScope::owner) have a prefix of their own, and come last. So a caller that may not
+//! share cannot change what another owner's containers run.
 
+use std::collections::HashSet;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,7 +14,7 @@ use std::time::Duration;
 use bollard::auth::DockerCredentials;
 use bollard::models::ImageInspect;
 use bollard::query_parameters::{
-    CreateImageOptions, InspectImageOptions, PushImageOptions, RemoveImageOptions, TagImageOptions,
+    CreateImageOptions, InspectImageOptions, ListImagesOptions, PushImageOptions, RemoveImageOptions, TagImageOptions,
 };
 use bytes::Bytes;
 use futures::channel::mpsc;
@@ -20,7 +24,7 @@ use super::Docker;
 use super::engine::{Client, failure, patient, verbatim};
 use crate::error::or_gone;
 use crate::reference::Reference;
-use crate::{AllowedImages, BackendError, Chunks, Credential, labels};
+use crate::{AllowedImages, BackendError, Chunks, Credential, ImageScope, labels};
 
 const STORE: &str = "conclave.invalid";
 /// Lines of progress that wait for their reader. Further ones are dropped, because a transfer holds a lock.
@@ -31,6 +35,10 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 pub struct ProjectImages {
     pub client: Client,
     prefix: String,
+    /// The start of `own_prefix` that all owners in the project have in common.
+    owners_prefix: String,
+    own_prefix: String,
+    shares: bool,
     locks: PathBuf,
     /// Has a file with the id of each image that was pulled or pushed, and a second file while the image is outdated.
     origins: PathBuf,
@@ -45,29 +53,88 @@ pub enum Transfer {
 }
 
 impl Docker {
-    pub(super) async fn images(&self, project: &str) -> Result<ProjectImages, BackendError> {
+    pub(super) async fn images(&self, scope: &ImageScope) -> Result<ProjectImages, BackendError> {
         let client = self.engine.client().await?.clone();
-        let prefix = format!("{STORE}/{}/", self.project_name(project));
+        let project = self.project_name(&scope.project);
+        let owners_prefix = format!("{STORE}/own-{:.16}-", labels::digest(&project));
+        let allowed = self.options.allowed_images.clone();
+        let allowed = if self.engine.is_podman().await? { allowed.on_podman() } else { allowed };
         Ok(ProjectImages {
             client,
-            prefix,
+            prefix: format!("{STORE}/{project}/"),
+            own_prefix: format!("{owners_prefix}{:.20}/", labels::digest(&format!("{project}\0{}", scope.owner))),
+            owners_prefix,
+            shares: scope.shares,
             locks: self.locks(),
             origins: self.options.folder.join("origins"),
-            project: project.into(),
-            allowed: self.options.allowed_images.clone(),
+            project: scope.project.clone(),
+            allowed,
         })
     }
 }
 
 impl ProjectImages {
     pub fn stored_name(&self, image: &Reference) -> String {
-        // The tags of tenants never begin with an underscore.
-        format!("{}{}:{}", self.prefix, image.repository().replace(':', "__"), image.version.replace("sha256:", "_"))
+        name_below(&self.prefix, image)
     }
 
-    /// Returns the tenant's name of an image, or `None` if it is not this project's.
+    pub fn own_name(&self, image: &Reference) -> String {
+        name_below(&self.own_prefix, image)
+    }
+
+    /// Returns the engine's name for an image that the caller builds or loads. `taken` has the [`Self::engine_names`].
+    pub fn name_for_new(&self, image: &Reference, taken: &HashSet<String>) -> Result<String, BackendError> {
+        if self.shares {
+            Ok(self.stored_name(image))
+        } else if taken.contains(&self.stored_name(image)) || (image.is_local() && taken.contains(&image.to_string())) {
+            // The new image would never be used.
+            Err(shared(image))
+        } else {
+            Ok(self.own_name(image))
+        }
+    }
+
+    /// Returns the names of all images in the engine.
+    pub async fn engine_names(&self) -> Result<HashSet<String>, BackendError> {
+        let images = self.client.list_images(None::<ListImagesOptions>).await.map_err(verbatim)?;
+        Ok(images.into_iter().flat_map(|image| image.repo_tags).collect())
+    }
+
+    /// Refuses to replace an image that the project has built or loaded, unless the caller may share.
+    pub async fn check_pull(&self, image: &Reference) -> Result<(), BackendError> {
+        let is_new = self.inspect(&self.stored_name(image)).await?.is_none();
+        if self.shares || is_new || self.is_from_registry(image).await? { Ok(()) } else { Err(shared(image)) }
+    }
+
+    pub async fn delete(&self, image: &Reference) -> Result<(), BackendError> {
+        let is_shared = self.inspect(&self.stored_name(image)).await?.is_some();
+        let name = if is_shared && self.shares { self.stored_name(image) } else { self.own_name(image) };
+        let refusal = || if is_shared { shared(image) } else { image.missing("the project has no such image") };
+        or_gone(self.untag(&name).await)?.ok_or_else(refusal)
+    }
+
+    pub async fn delete_own(&self) -> Result<(), BackendError> {
+        self.delete_below(&self.own_prefix).await
+    }
+
+    pub async fn delete_with_all_owners(&self) -> Result<(), BackendError> {
+        self.delete_below(&self.owners_prefix).await?;
+        self.delete_below(&self.prefix).await
+    }
+
+    async fn delete_below(&self, prefix: &str) -> Result<(), BackendError> {
+        for name in self.engine_names().await? {
+            if name.starts_with(prefix) {
+                or_gone(self.untag(&name).await)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the tenant's name of an image, or `None` if it is neither this project's nor this owner's.
     pub fn public_name(&self, stored: &str) -> Option<String> {
-        let (registry, rest) = stored.strip_prefix(&self.prefix)?.split_once('/')?;
+        let name = stored.strip_prefix(&self.prefix).or(stored.strip_prefix(&self.own_prefix))?;
+        let (registry, rest) = name.split_once('/')?;
         let name = format!("{}/{}", registry.replace("__", ":"), rest.replace(":_", "@sha256:"));
         Reference::parse(&name).ok().map(|image| image.familiar())
     }
@@ -79,6 +146,8 @@ impl ProjectImages {
             Ok(stored)
         } else if image.is_local() && self.inspect(&image.to_string()).await?.is_some() {
             self.allowed.check(&self.project, image).map(|()| image.to_string())
+        } else if self.inspect(&self.own_name(image)).await?.is_some() {
+            Ok(self.own_name(image))
         } else {
             Err(image.missing("the project has no such image; pull, build or load it first"))
         }
@@ -88,7 +157,7 @@ impl ProjectImages {
     pub async fn resolve(&self, image: &Reference, credentials: &[Credential]) -> Result<String, BackendError> {
         match self.find(image).await {
             Err(BackendError::NoImage { .. }) if !image.is_local() => self.pull(image, credentials).await?,
-            Ok(_) if self.outdated_mark(image).exists() => {
+            Ok(name) if name == self.stored_name(image) && self.outdated_mark(image).exists() => {
                 if self.is_from_registry(image).await?
                     && let Err(error) = self.pull(image, credentials).await
                 {
@@ -171,7 +240,7 @@ impl ProjectImages {
 
     /// Returns the engine's output with the names that the tenant knows.
     pub fn without_prefix(&self, output: &str) -> String {
-        output.replace(&self.prefix, "")
+        output.replace(&self.prefix, "").replace(&self.own_prefix, "")
     }
 
     pub async fn inspect(&self, name: &str) -> Result<Option<ImageInspect>, BackendError> {
@@ -222,6 +291,16 @@ impl ProjectImages {
         // Three digits bound the number of files.
         super::lock(&self.locks, &labels::digest(name)[..3]).await
     }
+}
+
+pub fn shared(image: &Reference) -> BackendError {
+    let remedy = "use another name, or a credential for all rooms";
+    BackendError::invalid("tag", format!("names {}, which the whole project shares: {remedy}", image.familiar()))
+}
+
+fn name_below(prefix: &str, image: &Reference) -> String {
+    // The tags of tenants never begin with an underscore.
+    format!("{prefix}{}:{}", image.repository().replace(':', "__"), image.version.replace("sha256:", "_"))
 }
 
 /// The layer and the status of each step of a transfer.

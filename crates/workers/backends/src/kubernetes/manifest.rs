@@ -363,6 +363,20 @@ mod tests {
     }
 
     #[test]
+    fn unlisted_image_gets_no_pod_even_with_a_login_or_as_a_mount() {
+        let image = || "hub.test/private:1".to_owned();
+        let usual = || ContainerSpec { id: "a".into(), image: "app".into(), ..Default::default() };
+        let source = Source::Image { image: image(), subpath: String::new() };
+        for spec in [
+            ContainerSpec { image: image(), credentials: vec![Default::default()], ..usual() },
+            ContainerSpec { mounts: vec![Mount { path: "/a".into(), read_only: true, source }], ..usual() },
+        ] {
+            let refusal = of(&KubernetesOptions::default(), &spec, PullSecrets::default()).err();
+            assert!(matches!(refusal, Some(BackendError::NoImage { .. })), "{refusal:?}");
+        }
+    }
+
+    #[test]
     fn shared_memory_is_as_large_as_the_memory() {
         let pod = pod_of(ContainerSpec::default());
         assert_eq!(

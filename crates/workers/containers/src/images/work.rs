@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_auth::Claims;
-use conclave_backends::{BackendError, Build, Chunks};
+use conclave_backends::{BackendError, Build, Chunks, ImageScope};
 use conclave_client::{Client, ClientError, FileReader, UploadOptions};
 use conclave_proto::v1::image_job::Kind;
 use conclave_proto::v1::{self, ListFilesRequest};
@@ -25,13 +25,18 @@ const TAR_BLOCK: usize = 512;
 /// A request whose fields are checked, and whose paths have their usual form.
 pub struct Work {
     engine: Arc<Engine>,
-    project: String,
+    scope: ImageScope,
     client: Client,
     request: v1::StartImageJobRequest,
 }
 
 impl Work {
-    pub async fn prepare(engine: Arc<Engine>, claims: &Claims, mut request: v1::StartImageJobRequest) -> Result<Work> {
+    pub async fn prepare(
+        engine: Arc<Engine>,
+        claims: &Claims,
+        scope: ImageScope,
+        mut request: v1::StartImageJobRequest,
+    ) -> Result<Work> {
         at_most("tag", MAX_LABEL_BYTES, request.tag.len())?;
         match request.kind() {
             Kind::Unspecified => return Err(invalid("kind", "must be PULL, BUILD, SAVE, LOAD or PUSH")),
@@ -51,9 +56,8 @@ impl Work {
                 };
             }
         }
-        let project = claims.project.to_string();
         // A back end that is away or keeps no images refuses the call, instead of failing the job.
-        engine.backend.list_images(&project).await.map_err(|error| match error {
+        engine.backend.list_images(&scope).await.map_err(|error| match error {
             BackendError::Unsupported { backend, .. } => {
                 let remedy = "keep the image in a registry, and run it by that name";
                 of_backend(BackendError::Unsupported { backend, operation: operation(request.kind()), remedy })
@@ -61,7 +65,7 @@ impl Work {
             error => of_backend(error),
         })?;
         let client = FileAccess::of(claims, &room_of(&request.parent)?).client(&engine.edge).await?;
-        Ok(Work { engine, project, client, request })
+        Ok(Work { engine, scope, client, request })
     }
 
     /// Returns the progress as text. The work advances while it is read.
@@ -70,19 +74,19 @@ impl Work {
     }
 
     async fn begin(self: Arc<Self>) -> Result<Chunks, BackendError> {
-        let Work { engine, project, request, .. } = &*self;
+        let Work { engine, scope, request, .. } = &*self;
         let credentials = credentials(&request.logins);
         match request.kind() {
-            Kind::Pull | Kind::Unspecified => engine.backend.pull_image(project, &request.tag, &credentials).await,
-            Kind::Push => engine.backend.push_image(project, &request.tag, &credentials).await,
-            Kind::Load => engine.backend.load_image(project, chunks(self.open(&request.path).await?)).await,
+            Kind::Pull | Kind::Unspecified => engine.backend.pull_image(scope, &request.tag, &credentials).await,
+            Kind::Push => engine.backend.push_image(scope, &request.tag, &credentials).await,
+            Kind::Load => engine.backend.load_image(scope, chunks(self.open(&request.path).await?)).await,
             Kind::Save => Box::pin(self.save()).await,
             Kind::Build => {
                 let dockerfile = self.dockerfile().await?;
                 let context = self.clone().context().await?;
                 engine
                     .backend
-                    .build_image(project, Build { tag: request.tag.clone(), context, dockerfile, credentials })
+                    .build_image(scope, Build { tag: request.tag.clone(), context, dockerfile, credentials })
                     .await
             }
         }
@@ -90,7 +94,7 @@ impl Work {
 
     async fn save(&self) -> Result<Chunks, BackendError> {
         let v1::StartImageJobRequest { parent, tag, path, .. } = &self.request;
-        let mut archive = self.engine.backend.save_image(&self.project, tag).await?;
+        let mut archive = self.engine.backend.save_image(&self.scope, tag).await?;
         let name = format!("{parent}/files/{path}");
         let mut writer =
             self.client.upload(UploadOptions { name, content_type: "application/x-tar".into(), ..Default::default() });

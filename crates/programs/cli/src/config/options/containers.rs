@@ -164,7 +164,8 @@ pub static CONTAINERS_ALLOWED_IMAGES: Spec = Spec {
     flag: "container-allowed-images",
     value_name: "NAME,…",
     kind: Kind::List,
-    meaning: "Images that projects may fetch, each as NAME, PREFIX/* or either with =PROJECT. Without it, all.",
+    meaning: "Images that projects may fetch or push, each as NAME, PREFIX/* or either with =PROJECT. Without it, \
+              Docker's official images, MeshAgent's, those of containers.images and, except on Podman, localhost/*.",
     default: None,
     example: "docker.io/*",
     since: "0.4.0",
