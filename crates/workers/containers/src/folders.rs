@@ -150,6 +150,6 @@ fn optional<T>(result: io::Result<T>) -> Result<Option<T>> {
     }
 }
 
-fn unusable(error: impl std::fmt::Display) -> ClientError {
+pub fn unusable(error: impl std::fmt::Display) -> ClientError {
     failure(ErrorReason::ContainerFailed, &format!("containers.folder cannot be used: {error}"))
 }

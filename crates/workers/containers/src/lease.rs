@@ -1,6 +1,11 @@
 //! Lets one process at a time create or remove a container.
 //!
 //! A container that has not started, and whose lease is free, was left behind by a process that died.
+//!
+//! A lease also expires while its holder is paused or the hosts are away. A container's folders must outlast that, so
+//! the processes of a Docker engine first take a [`MachineLock`].
+
+mod machine_lock;
 
 use std::time::Duration;
 
@@ -10,6 +15,7 @@ use futures::future::BoxFuture;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
+use self::machine_lock::MachineLock;
 use crate::Result;
 use crate::engine::Engine;
 use crate::name::Name;
@@ -24,7 +30,11 @@ const TIME_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// Waits for the container's lease, and does `work` while it holds it.
 pub async fn hold<T>(engine: &Engine, name: &Name, work: BoxFuture<'_, Result<T>>) -> Result<T> {
     let mut lease = Lease { room: engine.records(&name.project), key: key(name), revision: 0 };
-    timeout(TIME_LIMIT, Box::pin(lease.acquire())).await.map_err(|_| refusal(ApiError::overloaded(DURATION)))??;
+    let acquire = async {
+        let lock = MachineLock::take(engine, name).await?;
+        lease.acquire().await.map(|()| lock)
+    };
+    let _lock = timeout(TIME_LIMIT, Box::pin(acquire)).await.map_err(|_| refusal(ApiError::overloaded(DURATION)))??;
     let finished = Notify::new();
     let mut keeping = Box::pin(lease.keep_until(&finished));
     let result = tokio::select! {
