@@ -15,6 +15,8 @@ REFUSED = {format: ["took"] for format in [*TEXT_FORMATS, "records"]} | {"parque
 
 
 def load(room, rows):
+    if rows.format.startswith(("csv", "tsv")):
+        rows.format += ";apostrophes=remove"
     room.raw.insert_table_rows(v1.InsertTableRowsRequest(name=f"{room.path}/tables/copy", rows=rows))
 
 
