@@ -1,5 +1,6 @@
 //! Tests the REST API, the names of rooms and the login, on one cluster with two gateways.
 
+mod accounts;
 mod hooks;
 mod login;
 mod names;
@@ -22,6 +23,7 @@ fn keys_and_logins_manage_their_projects_at_any_gateway() {
         Box::pin(bad_requests_are_refused(fixture, &api)).await.context("bad requests")?;
         Box::pin(only_operators_reach_other_projects(fixture)).await.context("projects")?;
         Box::pin(secrets_are_listed_without_values(&api)).await.context("secrets")?;
+        Box::pin(accounts::only_full_keys_read_secrets_and_make_keys(fixture, &api)).await.context("accounts")?;
         Box::pin(session_is_shown_and_ended(fixture, &api)).await.context("sessions")?;
         Box::pin(hooks::called_service_gets_no_more_than_its_caller_has(fixture)).await.context("room.call")?;
         Box::pin(names::check(fixture, &api)).await.context("names")?;
