@@ -204,9 +204,14 @@ test("Settings changes limits, and writes a secret without ever reading it", asy
 
 test("an export and a fork keep a large integer, and the fork is deleted", async () => {
     await press(page, "Export");
+    await dialog.getByLabel("Include the secrets").check();
+    await dialog.getByLabel("Leave out the secrets").check();
+    assert.equal(await dialog.getByLabel("Include the secrets").isChecked(), false);
+    await look(page, "export");
     const [archive] = await Promise.all([page.waitForEvent("download"), submit()]);
     await acme.sh(`conclave rooms import imported ${await archive.path()}`);
     await press(page, "Fork");
+    await look(page, "fork");
     await submit({}, { twice: false });
     await see(dialog, "The fork is ready");
     for (const copy of ["imported", "checkout-fork"])
@@ -216,6 +221,20 @@ test("an export and a fork keep a large integer, and the fork is deleted", async
     await submit({ "Type checkout-fork to confirm": "checkout-fork" }, { twice: false });
     await page.waitForURL(acme.url("rooms"));
     await assert.rejects(acme.raw.getRoom({ name: "rooms/checkout-fork" }), { reason: "ROOM_NOT_FOUND" });
+});
+
+test("a person without the scope secrets forks a room that has some only by leaving them out", async () => {
+    const other = await (await acme.person("Finn", { scopes: ["admin"] })).open("rooms/checkout/settings");
+    const form = other.getByRole("dialog");
+    await press(other, "Fork");
+    await form.getByLabel("Name of the new room").fill("plain");
+    await press(form, "Fork");
+    await see(form, "The room has secrets", "or leave them out.");
+    await form.getByLabel("Leave out the secrets").check();
+    await press(form, "Fork");
+    await see(other, "The fork is ready");
+    assert.deepEqual((await acme.raw.listSecrets({ parent: "rooms/plain" })).secrets, []);
+    await other.close();
 });
 
 test("Audit lists changes and refused calls, and filters by caller", async () => {

@@ -4,6 +4,7 @@ const REWORDINGS: [RegExp, string | ((...parts: string[]) => string)][] = [
     // The library ends some messages with the option or variable to check, which the console does not have.
     [/[:;.] [^:;.]*CONCLAVE_(TOKEN|ADDRESS).*/, ""],
     [/^.*\betag\b.*\bread (it|the record) again.*/, "this has changed meanwhile, so nothing was done"],
+    [/^(the room has secrets, .*?): .*/, "$1. Include them, which needs the scope secrets, or leave them out"],
     // The place of a write in a commit, and of an item in a request.
     [/^writes\[\d+\](\.\w+)?(: |\.)/, ""],
     [/^(\w+\[\d+\]\.|(settings|source)\.)+(?=\w+:? )/, ""],

@@ -10,16 +10,22 @@ import { Action, Button, Checkbox, Dialog, ErrorNote, TextField } from "../../ui
 
 const PROGRESS_MS = 500;
 
+/** Without this choice, a copy that would lack the room's secrets is refused. */
+export function WithoutSecrets(props: { value: boolean; onChange(value: boolean): void }) {
+    return <Checkbox label="Leave out the secrets" {...props} />;
+}
+
 export function Export() {
     const { room, parent } = useRoom();
-    const [secrets, setSecrets] = useState(false);
+    const [choice, setChoice] = useState<"--secrets" | "--without-secrets" | false>(false);
+    const [secrets, withoutSecrets] = [choice === "--secrets", choice === "--without-secrets"];
     const [size, setSize] = useState(0);
     const progress = useRef<HTMLDivElement>(null);
     const run = async () => {
         const shown = progress.current;
         // The browser can keep a large blob on disk.
         let archive = new Blob();
-        for await (const { data } of pages(raw.exportRoom, { name: parent, secrets })) {
+        for await (const { data } of pages(raw.exportRoom, { name: parent, secrets, withoutSecrets })) {
             // Closing the dialog cancels the export.
             if (!shown?.isConnected) return;
             archive = new Blob([archive, data as BlobPart]);
@@ -35,7 +41,7 @@ export function Export() {
             isCancellable
             onOpen={() => setSize(0)}
             run={run}
-            command={cli("rooms", "export", room, `${room}.room`, secrets && "--secrets")}
+            command={cli("rooms", "export", room, `${room}.room`, choice)}
         >
             <div ref={progress} role="status">
                 {size
@@ -47,7 +53,11 @@ export function Export() {
                 disabled={!can("secrets.read=*")}
                 hint={can("secrets.read=*") ? "unencrypted" : "needs the scope secrets"}
                 value={secrets}
-                onChange={setSecrets}
+                onChange={(isTicked) => setChoice(isTicked && "--secrets")}
+            />
+            <WithoutSecrets
+                value={withoutSecrets}
+                onChange={(isTicked) => setChoice(isTicked && "--without-secrets")}
             />
         </Action>
     );
@@ -57,11 +67,18 @@ export function Fork() {
     const { room, parent } = useRoom();
     const [name, setName] = useState(`${room}-fork`);
     const [, setRunning] = useParam("fork");
-    const start = async () =>
-        setRunning((await raw.createRoomImport({ parent: `rooms/${name}`, source: parent })).roomImport?.name);
+    const [withoutSecrets, setWithoutSecrets] = useState(false);
+    const request = { parent: `rooms/${name}`, source: parent, withoutSecrets };
+    const start = async () => setRunning((await raw.createRoomImport(request)).roomImport?.name);
     return (
         <>
-            <Action label="Fork" icon={GitFork} scope="admin" run={start} command={cli("rooms", "fork", room, name)}>
+            <Action
+                label="Fork"
+                icon={GitFork}
+                scope="admin"
+                run={start}
+                command={cli("rooms", "fork", room, name, withoutSecrets && "--without-secrets")}
+            >
                 <TextField
                     label="Name of the new room"
                     required
@@ -69,6 +86,7 @@ export function Fork() {
                     value={name}
                     onChange={setName}
                 />
+                <WithoutSecrets value={withoutSecrets} onChange={setWithoutSecrets} />
             </Action>
             <ForkProgress />
         </>

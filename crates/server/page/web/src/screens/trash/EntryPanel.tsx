@@ -7,6 +7,7 @@ import { useState } from "react";
 import { formatBytes, formatDateTime, paths, raw, setParams, shortName } from "../../data";
 import { Action, Facts, Link, Panel, TextField } from "../../ui";
 import { Annotations } from "../records/Records";
+import { WithoutSecrets } from "../settings/Copies";
 import { KINDS, commandOf, nameOf, purge, restore, scopeOf } from "./calls";
 
 export function EntryPanel({ entry, onClose }: { entry: TrashEntry; onClose(): void }) {
@@ -17,8 +18,9 @@ export function EntryPanel({ entry, onClose }: { entry: TrashEntry; onClose(): v
     const [typed, setTyped] = useState(ownName);
     const newName = typed === ownName ? "" : typed;
     const isCopy = isRoom && newName !== "";
+    const [withoutSecrets, setWithoutSecrets] = useState(false);
     const copy = async () => {
-        const request = { parent: `rooms/${newName}`, source: entry.room, sourceTrashId: entry.id };
+        const request = { parent: `rooms/${newName}`, source: entry.room, sourceTrashId: entry.id, withoutSecrets };
         setParams({ fork: (await raw.createRoomImport(request)).roomImport?.name, entry: "" });
     };
     const footer = (
@@ -43,7 +45,12 @@ export function EntryPanel({ entry, onClose }: { entry: TrashEntry; onClose(): v
                 scope={scopeOf(entry)}
                 done={isCopy ? undefined : `${newName || name} is back`}
                 onOpen={() => setTyped(ownName)}
-                command={commandOf("restore", [entry], newName !== "" && `--to=${newName}`)}
+                command={commandOf(
+                    "restore",
+                    [entry],
+                    newName !== "" && `--to=${newName}`,
+                    isCopy && withoutSecrets && "--without-secrets",
+                )}
                 run={() => (isCopy ? copy() : restore([entry], newName).then(onClose))}
             >
                 <TextField
@@ -58,6 +65,7 @@ export function EntryPanel({ entry, onClose }: { entry: TrashEntry; onClose(): v
                             : "Nothing is replaced. If the name is taken, give another."
                     }
                 />
+                {isCopy && <WithoutSecrets value={withoutSecrets} onChange={setWithoutSecrets} />}
             </Action>
         </>
     );
@@ -76,7 +84,7 @@ export function EntryPanel({ entry, onClose }: { entry: TrashEntry; onClose(): v
                 }}
             />
             <Annotations annotations={entry.annotations} />
-            <p className="muted">It goes earlier if the project’s trash exceeds its bound, or a disk fills.</p>
+            <p className="muted">It goes earlier if the project’s trash grows too large, or a disk fills.</p>
         </Panel>
     );
 }
