@@ -255,7 +255,13 @@ class Containers(unittest.TestCase):
         refused("no such image", "run theirs localhost/own:1")
         cli("rooms delete theirs")
         cli(f"rooms delete mine --purge --token {token('admin', 'purge')}")
-        until(lambda: "localhost/own" not in engine.run("images"))
+
+        def is_erased():
+            # Podman's list fails while an image is being deleted.
+            images = subprocess.run([engine.CLIENT, "images"], capture_output=True, text=True, check=False)
+            return images.returncode == 0 and "localhost/own" not in images.stdout
+
+        until(is_erased)
 
 
 class Folders(unittest.TestCase):
