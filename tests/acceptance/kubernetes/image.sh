@@ -2,9 +2,9 @@
 # shellcheck disable=SC1091 # Sourced files are found at run time.
 # Makes the image of deploy/Dockerfile around a binary that was built here, and gives it to every node:
 # `image.sh CHECKOUT BINARY TAG...` makes localhost/conclave:TAG. `conclave-tables` lies beside BINARY.
+# `image.sh --program FILE TAG` makes localhost/NAME:TAG of this system and the program FILE, whose name is NAME.
 set -euo pipefail
 . "$(dirname "$(readlink -f "$0")")/common.sh"
-checkout=$1 binary=$2 tags=("${@:3}")
 work="$CONCLAVE_KUBERNETES/image"
 buildah=(buildah --root "$work/store" --runroot "$work/run")
 
@@ -34,9 +34,21 @@ echo 'int main(void) { for (;;) pause(); }' | cc -static -include unistd.h -x c 
 layer pause:1 "$work/pause" '["/pause"]'
 give pause:1
 
-# The first stage of the recipe is the build, which is done; the second stands on packages of this system, not on an image.
+# Images stand on packages of this system, not on another image.
 [ -e "$work/system.tar" ] || mmdebstrap --quiet --variant=minbase "$(. /etc/os-release; echo "$VERSION_CODENAME")" "$work/system.tar"
 layer system:1 "$work/system.tar"
+
+if [ "$1" = --program ]; then
+    name=$(basename "$2")
+    container=$("${buildah[@]}" from --pull=false localhost/system:1)
+    "${buildah[@]}" add --quiet "$container" "$(readlink -f "$2")" "/usr/local/bin/$name"
+    "${buildah[@]}" commit --quiet --rm "$container" "localhost/$name:$3"
+    give "$name:$3"
+    exit
+fi
+
+# The first stage of the recipe is the build, which is done.
+checkout=$1 binary=$2 tags=("${@:3}")
 objcopy --strip-debug "$binary" "$work/build/conclave"
 objcopy --strip-debug "$binary-tables" "$work/build/conclave-tables"
 sed '/^FROM rust/,/^FROM debian/{/^FROM debian/!d}' "$checkout/deploy/Dockerfile" >"$work/Dockerfile"
