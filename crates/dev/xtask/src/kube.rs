@@ -2,9 +2,11 @@
 //!
 //! [`cluster`] describes the scripts that start the Kubernetes cluster, [`page`] extracts the commands from the
 //! documentation, [`steps`] and [`upgrade`] run those commands, and [`health`] checks Conclave after each step.
+//! [`monitored`] is the last step, which tries the Ingress, the network policies, the alerts and the dashboards.
 
 mod cluster;
 mod health;
+mod monitored;
 mod page;
 mod restore;
 mod steps;

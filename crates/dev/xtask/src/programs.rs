@@ -76,6 +76,8 @@ pub const COUNTERPARTS: [(&str, &str); 4] = [
 /// Script that pins and installs them.
 const COUNTERPARTS_SCRIPT: &str = "tests/counterparts/install.sh";
 
+/// Watches the cluster of `cargo xtask kube`. Debian's build cannot discover pods.
+pub const PROMETHEUS: Package = Package { name: "prometheus", version: "2.34.0", build: "*" };
 /// Packages the chart of a release.
 const HELM: Package = Package { name: "kubernetes-helm", version: "4.2.0", build: "*" };
 /// Docker's plugin for `deploy/compose.yaml`.

@@ -6,6 +6,8 @@
 //! | `up.sh` | starts a cluster of three nodes with zone labels, or restarts a stopped node |
 //! | `down.sh [NODE]` | stops the cluster, or cuts the power of one node |
 //! | `image.sh CHECKOUT BINARY TAG...` | loads the image `localhost/conclave:TAG` on every node |
+//! | `image.sh --program FILE TAG` | does the same for an image with one program |
+//! | `disk.sh NAMESPACE CLAIM MIB` | makes a claim with a file system of its own; `--delete` removes them |
 //! | `enter.sh COMMAND...` | runs a command where `kubectl` and `helm` reach the cluster |
 //!
 //! `image.sh` finds `conclave-tables` beside BINARY, and the licences in `$CONCLAVE_KUBERNETES/image/build`.
@@ -22,7 +24,7 @@ use crate::cargo::{Cargo, cache_folder};
 use crate::shipped::Programs;
 use crate::{bounded, engine};
 
-const SCRIPTS: [&str; 4] = ["up.sh", "down.sh", "image.sh", "enter.sh"];
+const SCRIPTS: [&str; 5] = ["up.sh", "down.sh", "image.sh", "disk.sh", "enter.sh"];
 /// Time limit for each of the `SCRIPTS`. The limit is long because the first run of `up.sh` downloads and builds
 /// programs.
 const SCRIPT_LIMIT: Duration = Duration::from_secs(30 * 60);
@@ -91,6 +93,15 @@ impl Cluster {
         self.run_script("image.sh", &[checkout.as_os_str(), binary.as_os_str(), tag.as_ref()])
     }
 
+    /// Loads the image `localhost/NAME:TAG`, which has the program with the file name NAME.
+    pub fn load_program(&self, program: &Path, tag: &str) -> Result<()> {
+        self.run_script("image.sh", &["--program".as_ref(), program.as_os_str(), tag.as_ref()])
+    }
+
+    pub fn scripts(&self) -> &Path {
+        &self.scripts
+    }
+
     fn run_script(&self, name: &str, arguments: &[&OsStr]) -> Result<()> {
         let mut command = Command::new(self.scripts.join(name));
         command.args(arguments);
@@ -101,22 +112,27 @@ impl Cluster {
 
     /// Runs shell commands until one fails, and prints their output.
     pub fn run(&self, commands: &str) -> Result<()> {
-        self.shell(commands, |line| println!("  {line}"))
+        self.run_within(COMMAND_LIMIT, commands)
+    }
+
+    /// Like [`Cluster::run`], with another time limit.
+    pub fn run_within(&self, limit: Duration, commands: &str) -> Result<()> {
+        self.shell(limit, commands, |line| println!("  {line}"))
     }
 
     /// Runs shell commands until one fails, and returns their stdout and stderr. An error contains that output too.
     pub fn output(&self, commands: &str) -> Result<String> {
         let mut lines = Vec::new();
-        let result = self.shell(commands, |line| lines.push(line.to_owned()));
+        let result = self.shell(COMMAND_LIMIT, commands, |line| lines.push(line.to_owned()));
         let output = lines.join("\n");
         result.with_context(|| output.clone())?;
         Ok(output)
     }
 
-    fn shell(&self, commands: &str, on_line: impl FnMut(&str)) -> Result<()> {
+    fn shell(&self, limit: Duration, commands: &str, on_line: impl FnMut(&str)) -> Result<()> {
         let mut command = Command::new(self.scripts.join("enter.sh"));
         command.args(["bash", "-euo", "pipefail", "-c", commands]).current_dir(&self.root);
-        let end = bounded::run_with_watchdog(&command, COMMAND_LIMIT, on_line)?;
+        let end = bounded::run_with_watchdog(&command, limit, on_line)?;
         ensure!(end.is_success(), "a command failed: {end:?}");
         Ok(())
     }

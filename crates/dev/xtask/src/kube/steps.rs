@@ -33,7 +33,7 @@ pub struct Step {
     hosts: Option<usize>,
 }
 
-pub static STEPS: [Step; 20] = [
+pub static STEPS: [Step; 21] = [
     Step { name: "image", action: load_image, hosts: None },
     Step { name: "install-released", action: upgrade::install_released_version, hosts: Some(3) },
     Step { name: "upgrade-one-host", action: upgrade::upgrade_one_host, hosts: Some(3) },
@@ -54,6 +54,7 @@ pub static STEPS: [Step; 20] = [
     Step { name: "reinstall", action: |trial| trial.run_documented_code_block("reinstall"), hosts: Some(4) },
     Step { name: "restore", action: super::restore::delete_namespace_and_restore, hosts: Some(3) },
     Step { name: "remove", action: remove, hosts: None },
+    Step { name: "monitored", action: super::monitored::install_and_cause_faults, hosts: None },
 ];
 
 impl Step {
