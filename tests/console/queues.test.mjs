@@ -172,11 +172,9 @@ test("a long queue draws few rows, scrolls to its end and is searched", async ()
     await page.getByLabel("Search bodies").fill("");
 });
 
-test("a queue is paused, configured, purged, filled and deleted", async () => {
+test("a queue is configured, paused, purged, filled and deleted", async () => {
     const emails = "rooms/checkout/queues/emails";
-    await press(page, "Pause queue");
-    await submit("Pause queue");
-    await see(page, "Resume queue");
+    // This comes first: a form that opens just after a write starts from the read that follows the write.
     await choose("Settings");
     await dialog.getByLabel("Lease in seconds").fill("45");
     await runCopied(dialog);
@@ -186,6 +184,9 @@ test("a queue is paused, configured, purged, filled and deleted", async () => {
     await press(dialog, "Save");
     await submit("Overwrite");
     assert.equal((await read(emails)).settings.maxItems, 20_000n);
+    await press(page, "Pause queue");
+    await submit("Pause queue");
+    await see(page, "Resume queue");
     await choose("Purge");
     await submit("Purge");
     await press(page, "Send item");
