@@ -32,7 +32,7 @@ pub async fn hold<T>(engine: &Engine, name: &Name, work: BoxFuture<'_, Result<T>
     let mut lease = Lease { room: engine.records(&name.project), key: key(name), revision: 0 };
     let acquire = async {
         let lock = MachineLock::take(engine, name).await?;
-        lease.acquire().await.map(|()| lock)
+        Box::pin(lease.acquire()).await.map(|()| lock)
     };
     let _lock = timeout(TIME_LIMIT, Box::pin(acquire)).await.map_err(|_| refusal(ApiError::overloaded(DURATION)))??;
     let finished = Notify::new();

@@ -34,7 +34,7 @@ impl Containers {
         let image = engine.options.image(&request.image);
         let mut scope = ImageScope::of_project(project);
         if room != ALL_ROOMS && !request.sealed {
-            scope.owner = rooms::get(&engine.edge.own_actor(project), room).await?.uid;
+            scope.owner = Box::pin(rooms::get(&engine.edge.own_actor(project), room)).await?.uid;
         }
         engine.backend.image_id(&scope, &image, &credentials(&request.logins)).await.map_err(of_backend)
     }
