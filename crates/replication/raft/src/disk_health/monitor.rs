@@ -101,7 +101,8 @@ impl Monitor {
         node.disk.publish(self.judge.condition(), is_dispensable || node.is_stopping());
 
         let has_peers = groups.iter().any(|group| !group.others.is_empty());
-        if (is_idle || self.judge.has_doubts()) && has_peers && self.running.is_none() {
+        // A distrusted node is given no replica, so one that has none can regain trust only by these writes.
+        if (is_idle && has_peers || self.judge.has_doubts()) && self.running.is_none() {
             self.work.push(probe::write(node.queue.clone()).map(|_| Ended::OwnProbe).boxed());
         }
         if is_idle {

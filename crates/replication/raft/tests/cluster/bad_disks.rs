@@ -54,6 +54,16 @@ async fn idle_leader_with_a_hung_disk_is_replaced_and_leads_again_only_after_it_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn distrusted_disk_regains_trust_although_its_host_has_lost_all_replicas() {
+    let (cluster, slow, _) = start().await;
+    cluster.hosts[&slow].sync_time.send_replace(6 * CHECK_INTERVAL);
+    wait_for_condition(&cluster, slow, DiskCondition::Slow).await;
+    cluster.group(slow).shutdown().await;
+    cluster.hosts[&slow].sync_time.send_replace(Duration::ZERO);
+    wait_for_condition(&cluster, slow, DiskCondition::Healthy).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn leader_with_a_slow_disk_hands_over() {
     let (cluster, slow, followers) = start().await;
     cluster.hosts[&slow].sync_time.send_replace(6 * CHECK_INTERVAL);
