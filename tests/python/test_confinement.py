@@ -59,7 +59,9 @@ def test_engine_that_is_told_to_read_a_foreign_file_is_denied(cluster, tmp_path)
     with subprocess.Popen([program, "engine", tmp_path / "own", str(1 << 30), "9000"], stdin=theirs), ours, theirs:
         ours.settimeout(60)
         ours.sendall(struct.pack(">I", len(resume_spools)) + resume_spools)
-        assert b"Permission denied" in ours.recv(4096)
+        with ours.makefile("rb") as replies:
+            _started, outcome = (replies.read(*struct.unpack(">I", replies.read(4))) for _ in range(2))
+        assert b"Permission denied" in outcome
     assert (tmp_path / "foreign-list.json").exists()
 
 

@@ -65,6 +65,8 @@ fn serve(link: Link, folder: PathBuf, time_limit: Duration) -> io::Result<()> {
     let _guard = ExitOnPanic;
     let methods = Methods::all();
     let mut store = Store::new(Box::new(link.clone()), folder, time_limit);
+    // From here on, the table server blames a call for the end of this process.
+    link.send(Output::Progress(true), &mut io::empty())?;
     loop {
         match link.next()? {
             Input::Head(head) => store.register(head),

@@ -1,7 +1,7 @@
 //! Starts a room's engine, exchanges messages with it, and kills it.
 //!
 //! An engine runs tenants' SQL, so it gets neither the environment nor the streams of the server, and each wait for it
-//! and each of its messages is bounded. It confines itself before it reads its first message.
+//! and each of its messages is bounded. It confines itself and reports progress before it reads its first message.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -18,7 +18,7 @@ use prost::Message;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
-use tracing::info;
+use tracing::{info, warn};
 use uuid::Uuid;
 
 use super::{Failure, Options};
@@ -38,6 +38,8 @@ pub struct Engine {
     folder: PathBuf,
     time_limit: Duration,
     memory_bytes: u64,
+    /// True once the engine has sent a message, which it does before it runs any call.
+    has_started: bool,
 }
 
 impl Engine {
@@ -59,7 +61,7 @@ impl Engine {
             .stderr(error_output)
             .spawn()?;
         tokio::spawn(log_errors(errors, process.id()));
-        Ok(Engine { socket, process: Some(process), folder, time_limit, memory_bytes })
+        Ok(Engine { socket, process: Some(process), folder, time_limit, memory_bytes, has_started: false })
     }
 
     pub fn folder(&self) -> &Path {
@@ -76,6 +78,8 @@ impl Engine {
         let framed = [&(message.len() as u32).to_be_bytes()[..], &message].concat();
         match timeout(self.time_limit + KILL_GRACE, self.socket.write_all(&framed)).await {
             Ok(Ok(())) => Ok(()),
+            // The next engine would fail to start too, so `receive` refuses the call.
+            Ok(Err(_)) if !self.has_started => Ok(()),
             _ => Err(Failure::Repeat(unavailable("the room's engine takes no input"))),
         }
     }
@@ -83,6 +87,7 @@ impl Engine {
     pub async fn receive(&mut self) -> Result<Output, Failure> {
         let size = bytes::Buf::get_u32(&mut self.read_bytes(4).await?);
         let message = EngineOutput::decode(self.read_bytes(size.into()).await?);
+        self.has_started = true;
         message.ok().and_then(|message| message.kind).ok_or_else(|| self.crashed())
     }
 
@@ -106,6 +111,10 @@ impl Engine {
     }
 
     fn crashed(&self) -> Failure {
+        if !self.has_started {
+            warn!(engine = self.pid(), "conclave-tables ends at its start: see the errors that this engine reported");
+            return Failure::Refused(unavailable("conclave-tables cannot start; the table server's log has the cause"));
+        }
         let message = format!(
             "the room's engine ended during the call, which had no effect; most likely it needed more than {} MiB \
              (tables.memory_mib), so work on fewer rows at once",
@@ -143,5 +152,48 @@ impl Drop for Engine {
                 let _ = std::fs::remove_dir_all(folder);
             });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, Permissions};
+    use std::os::unix::fs::PermissionsExt;
+
+    use conclave_proto::v1::ErrorReason;
+
+    use super::*;
+
+    /// Returns the reason with which a call is refused by an engine that has sent `outputs`, and has ended.
+    async fn refusal_after(outputs: &[Output]) -> Option<ErrorReason> {
+        let folder = tempfile::tempdir().unwrap();
+        let program = folder.path().join("engine");
+        let framed = outputs.iter().flat_map(|output| {
+            let message = EngineOutput { kind: Some(output.clone()) }.encode_to_vec();
+            (message.len() as u32).to_be_bytes().into_iter().chain(message)
+        });
+        let escaped = String::from_iter(framed.map(|byte| format!("\\{byte:03o}")));
+        fs::write(&program, format!("#!/bin/sh\nprintf '{escaped}' >&0\nexit 1\n")).unwrap();
+        fs::set_permissions(&program, Permissions::from_mode(0o700)).unwrap();
+        let minute = Duration::from_secs(60);
+        let cache = folder.path().to_owned();
+        let options =
+            Options { program, cache, lease: minute, time_limit: minute, memory_bytes: 1 << 30, max_rooms: 1 };
+        let mut engine = Engine::start(&options).unwrap();
+        engine.process.as_mut().unwrap().wait().unwrap();
+        engine.send(Input::Snapshot("any".into())).await.unwrap();
+        loop {
+            match engine.receive().await {
+                Ok(_) => {}
+                Err(Failure::Refused(error)) => return error.reason,
+                Err(Failure::Repeat(_)) => return None,
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn call_is_blamed_for_the_end_of_an_engine_only_if_that_had_started() {
+        assert_eq!(refusal_after(&[]).await, Some(ErrorReason::TablesUnavailable));
+        assert_eq!(refusal_after(&[Output::Progress(true)]).await, Some(ErrorReason::SqlLimit));
     }
 }
