@@ -159,7 +159,10 @@ def secrets_of_a_service_are_closed_to_added_variables_and_commands(cluster):
         if needed:
             cluster.refused(needed, f"services run closed {name} --env B=1", token=admin)
         made = cluster.cli(f"services run closed {name} {'' if needed else '--env B=1'}", token=admin)["container"]
-    cluster.refused("API key", f"room container exec closed {made} -- env", token=admin)
+        if needed:
+            cluster.refused(needed, f"room container exec closed {made} -- env", token=admin)
+        entered = cluster.attempt(f"room container exec closed {made} -- env", **({} if needed else {"token": admin}))
+        assert ("A=hidden" in entered.stdout) == (name == "secret") and entered.returncode == 0, entered
     cluster.cli("services run closed account --env B=1")
     cluster.raw("DELETE", "closed")
 

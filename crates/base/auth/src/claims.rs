@@ -183,6 +183,11 @@ impl Rights {
         Rights { secrets: PathRights::All, keys: true, purge: true, ..Rights::admin() }
     }
 
+    /// True if no secret of a room, and no token for it, would give the holder more.
+    pub fn own_room(&self) -> bool {
+        self.admin && self.keys && self.secrets == PathRights::All
+    }
+
     /// True if the rights open meshworks and nothing else. Their holder is no member of a room.
     pub fn open_only_meshworks(&self) -> bool {
         (self.mesh || self.mesh_watch)

@@ -21,7 +21,7 @@ use tonic::Code;
 
 use crate::engine::Engine;
 use crate::error::{failure, need, of_backend};
-use crate::name::{Name, SEALED, label, to_message};
+use crate::name::{HOLDS_SECRETS, Name, SEALED, label, to_message};
 use crate::service::CONTAINERS;
 use crate::{Containers, Result, folders, logs, run};
 
@@ -127,6 +127,8 @@ async fn open(
                 .await;
                 need(keys.is_ok(), "an API key, for a container with rights over the project")?;
             }
+            let may_see_all = label(&found, HOLDS_SECRETS) != "true" || caller.rights().own_room();
+            need(may_see_all, "admin, keys and secrets, for a container with secrets")?;
             let container = to_message(&found);
             let is_open = !container.private || container.creator == caller.name;
             let is_admin = caller.scopes.iter().any(|scope| scope == "admin");

@@ -21,6 +21,7 @@ pub const DISPLAY_NAME: &str = "display-name";
 pub const IMAGE: &str = "requested-image";
 pub const PRIVATE: &str = "private";
 pub const SEALED: &str = "sealed";
+pub const HOLDS_SECRETS: &str = "holds-secrets";
 pub const ON_DEMAND: &str = "on-demand";
 pub const ROOM_UID: &str = "room-uid";
 /// The published ports, each as `PORT:ROOM_PORT` and a space.

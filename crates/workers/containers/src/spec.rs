@@ -143,6 +143,7 @@ impl Start<'_> {
             (name::IMAGE, &request.image),
             (name::PRIVATE, &request.private.to_string()),
             (name::SEALED, &request.sealed.to_string()),
+            (name::HOLDS_SECRETS, if request.holds_secrets { "true" } else { "" }),
             (name::ON_DEMAND, if request.on_demand { "true" } else { "" }),
             (name::ROOM_UID, &run.room_uid),
             (

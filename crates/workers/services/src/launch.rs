@@ -66,6 +66,7 @@ pub fn outline(spec: &Spec, container: &Container) -> RunContainerRequest {
         writable_root: container.writable_root_fs == Some(true),
         private: container.private != Some(false),
         sealed: container.has_secrets_of_project(),
+        holds_secrets: container.is_privileged(),
         memory_mib: spec.number(MEMORY),
         cpu_millis: spec.number(CPU),
         stop_seconds: spec.number(STOP_TIME),

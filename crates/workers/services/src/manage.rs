@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use conclave_auth::Rank;
 use conclave_auth::free_names::label_of;
-use conclave_auth::{PathRights, Rank};
 use conclave_client::ClientError;
 use conclave_containers::Containers;
 use conclave_edge::{ServiceContext, Transaction, refusal};
@@ -245,8 +245,7 @@ pub fn authorize(ctx: &ServiceContext, spec: &Spec) -> std::result::Result<(), A
         || spec.subscriptions().next().is_some()
         || spec.port_messages().iter().any(has_annotations)
         || spec.schedules().is_ok_and(|schedules| !schedules.is_empty());
-    let rights = &ctx.claims.rights;
-    let owns_room = rights.admin && rights.keys && rights.secrets == PathRights::All;
+    let owns_room = ctx.claims.rights.own_room();
     if acts_in_room && !owns_room { Err(ApiError::scope_missing("admin, keys and secrets")) } else { Ok(()) }
 }
 

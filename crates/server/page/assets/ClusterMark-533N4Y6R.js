@@ -1,0 +1,1 @@
+import{a as m,b as u}from"./chunk-MUCPTD73.js";import{Uc as i,b as e,ya as o}from"./chunk-DH4DKJWI.js";import"./chunk-KTCMP6IW.js";import{b as t}from"./chunk-SQE76S5B.js";var a=t(e());function n(){let r=u(3e4,o("operator")).data?.verdict;return!r||r.severity<3?null:(0,a.jsx)(i,{tone:m[r.severity],label:r.summary})}export{n as default};

@@ -1,1 +1,0 @@
-import{a as m,b as u}from"./chunk-BM5KXUSO.js";import{Uc as i,b as e,ya as o}from"./chunk-PXTBPEWZ.js";import"./chunk-FMEUVE3O.js";import{b as t}from"./chunk-SQE76S5B.js";var a=t(e());function n(){let r=u(3e4,o("operator")).data?.verdict;return!r||r.severity<3?null:(0,a.jsx)(i,{tone:m[r.severity],label:r.summary})}export{n as default};
