@@ -411,12 +411,12 @@ httpRoute:
     request: 0s
   annotations: {}
 
-# Three network policies, each with its own `enabled`.
+# Three kinds of network policy, each with its own `enabled`.
 networkPolicy:
-  # Allows only pods of this release to reach the hosts.
+  # Allows only pods of this release to reach the hosts, and no pod to reach workers and table servers.
   enabled: true
-  # Additional NetworkPolicy peers that may scrape /metrics: of the hosts, and of the gateways if config.gateway.metrics
-  # is true. These peers also reach the main port of a host or gateway, unless that port serves only TLS.
+  # NetworkPolicy peers that may scrape /metrics: of those pods, and of the gateways if config.gateway.metrics is true.
+  # These peers also reach the main port of a host or gateway, unless that port serves only TLS.
   metricsFrom: []
   # Allows only pods of this release and the peers in `from` to reach the gateways.
   gateways:

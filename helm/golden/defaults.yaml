@@ -27,6 +27,26 @@ spec:
               app.kubernetes.io/name: conclave
               app.kubernetes.io/instance: conclave
 ---
+# Source: conclave/templates/access.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: conclave-workers
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: conclave
+      app.kubernetes.io/instance: conclave
+    matchExpressions:
+      - {key: app.kubernetes.io/component, operator: In, values: [worker, tables]}
+  policyTypes: [Ingress]
+---
 # Source: conclave/templates/gateways.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget

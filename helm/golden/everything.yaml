@@ -40,6 +40,36 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
+  name: conclave-rooms-workers
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.5.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.5.0
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: rooms
+      app.kubernetes.io/instance: conclave
+    matchExpressions:
+      - {key: app.kubernetes.io/component, operator: In, values: [worker, tables]}
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - port: worker-probes
+      from:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+---
+# Source: conclave/templates/access.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
   name: conclave-rooms-gateway
   labels:
     app.kubernetes.io/name: rooms

@@ -103,4 +103,4 @@ async def install(kit: Path, tag: str) -> None:
     await wait_until_ready(*HOSTS)
     for role in ("gateway", "worker", "tables"):
         await kubectl("rollout", "status", f"deployment/conclave-{role}", "--timeout=3m")
-    say("installed, with TLS between nodes, to the gateways and to Traefik, and with all three network policies")
+    say("installed, with TLS between nodes, to the gateways and to Traefik, and with all network policies")

@@ -15,12 +15,13 @@ ALLOWED = {
     "worker": ["host:7100", "gateway:7080"],
     "tables": ["host:7100", "gateway:7080"],
 }
-GUARDED = ["host:7100", "host:7101", "gateway:7080", "gateway:7081"]
+WORKERS = ["worker:7082", "tables:7082"]
+GUARDED = ["host:7100", "host:7101", "gateway:7080", "gateway:7081", *WORKERS]
 OTHERS = ["traefik:8443", "prometheus:9090"]
 REFUSED = {
     "outside": GUARDED,
     "neighbour": GUARDED,
-    "traefik": ["host:7100", "host:7101", "gateway:7081"],
+    "traefik": ["host:7100", "host:7101", "gateway:7081", *WORKERS],
     "prometheus": ["host:7100", "gateway:7080"],
     "host": OTHERS,
     "gateway": ["host:7101", *OTHERS],

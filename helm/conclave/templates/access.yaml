@@ -37,6 +37,26 @@ spec:
         {{- toYaml . | nindent 8 }}
     {{- end }}
     {{- end }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "conclave.metadata" (dict "root" . "name" (printf "%s-workers" (include "conclave.name" .))) | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "conclave.release" . | nindent 6 }}
+    matchExpressions:
+      - {key: app.kubernetes.io/component, operator: In, values: [worker, tables]}
+  policyTypes: [Ingress]
+  {{- /* Their only port serves metrics and probes. No policy holds back the kubelet's probes. */}}
+  {{- with .Values.networkPolicy.metricsFrom }}
+  ingress:
+    - ports:
+        - port: worker-probes
+      from:
+        {{- toYaml . | nindent 8 }}
+  {{- end }}
 {{- end }}
 {{- if .Values.networkPolicy.gateways.enabled }}
 {{- $clients := (include "conclave.tls" . | fromJson).clients }}

@@ -18,11 +18,24 @@ fn namespace(name: &str) -> Value {
 }
 
 #[test]
-fn default_values_create_only_the_network_policy_of_the_hosts() -> Result<()> {
-    let Some(kit) = kit("default_values_create_only_the_network_policy_of_the_hosts") else { return Ok(()) };
+fn default_values_create_only_the_policies_of_hosts_and_workers() -> Result<()> {
+    let Some(kit) = kit("default_values_create_only_the_policies_of_hosts_and_workers") else { return Ok(()) };
     let manifests = kit.read(&golden("defaults"))?;
     let policies = manifests_of_kind(&manifests, "NetworkPolicy");
-    ensure!(policies == [named(&manifests, "NetworkPolicy", "conclave-host")?], "{policies:?}");
+    let workers = named(&manifests, "NetworkPolicy", "conclave-workers")?;
+    ensure!(policies == [named(&manifests, "NetworkPolicy", "conclave-host")?, workers], "{policies:?}");
+    ensure!(workers["spec"]["policyTypes"] == json!(["Ingress"]) && workers["spec"]["ingress"].is_null(), "{workers}");
+    Ok(())
+}
+
+#[test]
+fn only_metrics_scrapers_reach_workers_and_table_servers() -> Result<()> {
+    let Some(kit) = kit("only_metrics_scrapers_reach_workers_and_table_servers") else { return Ok(()) };
+    let manifests = kit.read(&golden("everything"))?;
+    let policy = &named(&manifests, "NetworkPolicy", "conclave-rooms-workers")?["spec"];
+    ensure!(policy["podSelector"]["matchExpressions"][0]["values"] == json!(["worker", "tables"]), "{policy}");
+    let expected = json!([{ "ports": [{ "port": "worker-probes" }], "from": [namespace("monitoring")] }]);
+    ensure!(policy["ingress"] == expected, "{policy}");
     Ok(())
 }
 
