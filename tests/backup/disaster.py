@@ -34,8 +34,8 @@ from stage import (
 )
 
 PAGE = (HERE / "../../docs/backup.md").read_text("utf-8")
-# The indented blocks, for a recovery, are run by tests/manual.
-SETTINGS, DAILY, ONE_FILE, ONE_ROOM, PROJECT, RESTORE, ADD_HOST, ALLOW = re.findall(r"(?ms)^```sh\n(.*?)^```", PAGE)
+# locked.py runs the third block, and tests/manual the indented ones, for a recovery.
+SETTINGS, DAILY, _, ONE_FILE, ONE_ROOM, PROJECT, RESTORE, ADD_HOST, ALLOW = re.findall(r"(?ms)^```sh\n(.*?)^```", PAGE)
 BUSY_ROOMS = [f"busy-{number}" for number in range(8)]
 CONTENT = os.urandom(3 << 19)
 AT_COPY = f"--address {COPY}"

@@ -1,6 +1,6 @@
 """Backs up into MinIO with Object Lock, and restores after the backup's credential has deleted all that it can.
 
-MinIO contacts its maker, so it runs only in the suite's namespace, which has nothing but loopback.
+MinIO and its client contact their maker, so they run only in the suite's namespace, which has nothing but loopback.
 """
 
 import base64
@@ -8,6 +8,7 @@ import hashlib
 import hmac
 import json
 import os
+import re
 import socket
 import urllib.error
 import urllib.request
@@ -19,6 +20,7 @@ from urllib.parse import quote, urlencode
 from stage import (
     COPY,
     ENVIRONMENT,
+    HERE,
     ORIGINAL,
     api,
     conclave,
@@ -35,6 +37,7 @@ from stage import (
 type Credential = dict[str, str]
 
 ADDRESS = "127.0.0.1:9000"
+PROGRAMS = Path(os.environ["CONCLAVE_MINIO"], "bin")
 OWNER = {"AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy-secret"}
 RIGHTS = ["GetObject", "PutObject", "ListBucket", "DeleteObject", "DeleteObjectVersion", "ListBucketVersions"]
 FILES = {"film": os.urandom(5 << 20), "note": b"small"}
@@ -108,7 +111,7 @@ def back_up_twice(bucket: str, by: Credential) -> tuple[dict, dict]:
     return first, second
 
 
-def delete_all_that_can_be(bucket: str, by: Credential) -> str:
+def delete_all_that_can_be(bucket: str, by: Credential, *, is_all_locked: bool = False) -> str:
     """Returns the flag that reads the bucket as it was before."""
     before, refusals = datetime.now(UTC), 0
     stored = versions(bucket)
@@ -117,7 +120,7 @@ def delete_all_that_can_be(bucket: str, by: Credential) -> str:
             s3("DELETE", path, {"versionId": version}, by=by)
         except urllib.error.HTTPError:
             refusals += 1
-    assert 0 < refusals < len(stored)
+    assert refusals > 0 and (refusals == len(stored)) == is_all_locked
     for path in dict(stored):
         s3("PUT", path, {}, "overwritten", by=by)
         s3("DELETE", path, {}, by=by)
@@ -165,6 +168,23 @@ def parts_are_written_again_if_their_locks_cannot_be_extended(bucket: str, by: C
     assert {name: Path(bucket, name).read_bytes() for name in FILES} == FILES
 
 
+def recipe_of_the_manual_gives_backups_that_their_credential_cannot_destroy() -> None:
+    [recipe] = re.findall(r"(?ms)^```sh\n(mc .*?)^```", (HERE / "../../docs/backup.md").read_text("utf-8"))
+    Path("recipe.sh").write_text(recipe.replace("SECRET", "another-dummy"))
+    alias = f"MC_HOST_store=http://{':'.join(OWNER.values())}@{ADDRESS}"
+    assert start("recipe", f"""exec env -i HOME="$PWD" PATH='{PROGRAMS}' {alias} /bin/sh -e recipe.sh""").wait() == 0
+    user = {"AWS_ACCESS_KEY_ID": "conclave", "AWS_SECRET_ACCESS_KEY": "another-dummy", "AWS_SESSION_TOKEN": ""}
+    ENVIRONMENT.update(user, CONCLAVE_BACKUP_REPOSITORY="s3://backups")
+    first, second = data("backup create --verify 10"), data("backup create --verify 10")
+    assert second["written_bytes"] < first["written_bytes"] / 10
+    conclave("backup prune --keep-last 1")
+    assert [backup["id"] for backup in data("backup list")] == [second["id"]]
+    assert locked_until(f"backups/backups/{second['id']}") > datetime.now(UTC) + timedelta(days=29)
+    past = delete_all_that_can_be("backups", user, is_all_locked=True)
+    conclave(f"backup restore-file --room lab --path / --to rescued {past}")
+    assert {name: Path("rescued", name).read_bytes() for name in FILES} == FILES
+
+
 def bucket_without_versioning_needs_no_right_to_read_locks() -> None:
     s3("PUT", "plain", {})
     ENVIRONMENT.update(credential(), CONCLAVE_BACKUP_REPOSITORY="s3://plain/backups")
@@ -190,7 +210,7 @@ def doctor_warns_until_a_rule_removes_former_versions() -> None:
 def main() -> None:
     assert [name for _, name in socket.if_nameindex()] == ["lo"], "this must run in a namespace with only loopback"
     keys = f"MINIO_ROOT_USER={OWNER['AWS_ACCESS_KEY_ID']} MINIO_ROOT_PASSWORD={OWNER['AWS_SECRET_ACCESS_KEY']}"
-    server = f"'{os.environ['CONCLAVE_MINIO']}' server store --address {ADDRESS}"
+    server = f"'{PROGRAMS}/minio' server store --address {ADDRESS}"
     start("minio", f'exec env -i HOME="$PWD" MINIO_UPDATE=off MINIO_BROWSER=off {keys} {server}')
     ENVIRONMENT["AWS_ENDPOINT_URL"] = f"http://{ADDRESS}"
     start_original(1, 2)
@@ -200,6 +220,7 @@ def main() -> None:
     reused_parts_get_the_lock_of_the_newest_backup()
     parts_are_written_again_if_their_locks_cannot_be_extended("rewritten", credential("GetObjectRetention"))
     parts_are_written_again_if_their_locks_cannot_be_extended("hidden", credential())
+    recipe_of_the_manual_gives_backups_that_their_credential_cannot_destroy()
     bucket_without_versioning_needs_no_right_to_read_locks()
     doctor_warns_until_a_rule_removes_former_versions()
 

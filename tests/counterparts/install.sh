@@ -13,6 +13,10 @@ install_keycloak() {
     tar --extract --strip-components=1 --directory "$folder" --file ./*.tar.gz
 }
 
+install_minio() {
+    from_conda_forge minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41
+}
+
 install_podman-5() {
     from_conda_forge podman=5.8.2 aardvark-dns=1.16.0
 }

@@ -11,7 +11,7 @@ use conclave_tests::object_store::{self, ObjectStore};
 use conclave_tests::site::{Need, enclosed};
 use tokio::process::Command;
 
-/// Environment variable with the path of the program `minio`.
+/// Environment variable with the folder of MinIO and its client.
 const MINIO: &str = "CONCLAVE_MINIO";
 const WITHIN: Duration = Duration::from_secs(180);
 

@@ -12,7 +12,7 @@ use conclave_tests::site::{Need, enclosed};
 use tokio::process::Command;
 
 const WITHIN: Duration = Duration::from_secs(1_200);
-const BESIDE_PODMAN: &str = "TEST_ENGINE=podman tests/containers/engine.sh python3 -B";
+const BESIDE_PODMAN: &str = "TEST_ENGINE=podman tests/containers/engine.sh";
 
 #[test]
 fn keycloak_signs_people_in_with_the_recipe() {
@@ -30,13 +30,18 @@ fn postfix_passes_mail_in_both_directions_with_the_recipe() {
 }
 
 #[test]
+fn podman_runs_a_container_with_the_recipe() {
+    run(installed("CONCLAVE_PODMAN"), &format!("{BESIDE_PODMAN} node tests/counterparts/podman.mjs"));
+}
+
+#[test]
 fn podman_passes_the_tests_of_the_commands_for_containers() {
-    run(installed("CONCLAVE_PODMAN"), &format!("{BESIDE_PODMAN} tests/containers/test_commands.py"));
+    run(installed("CONCLAVE_PODMAN"), &format!("{BESIDE_PODMAN} python3 -B tests/containers/test_commands.py"));
 }
 
 #[test]
 fn podman_passes_the_tests_of_unattended_containers() {
-    run(installed("CONCLAVE_PODMAN"), &format!("{BESIDE_PODMAN} tests/containers/test_unattended.py"));
+    run(installed("CONCLAVE_PODMAN"), &format!("{BESIDE_PODMAN} python3 -B tests/containers/test_unattended.py"));
 }
 
 #[test]

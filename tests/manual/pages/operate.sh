@@ -20,6 +20,7 @@ make_certificates() {
 # The page's machine 10.0.0.N is 127.0.1.N here, and host N has the file hostN.toml.
 page_operations() {
     left_out 1 'builds the programs'
+    left_out 7 'tests/counterparts/podman.mjs runs it'
     unset "${!CONCLAVE_@}"
     export CONCLAVE_CLUSTER_SHARDS=1
     make_certificates
@@ -62,7 +63,7 @@ page_hosts() {
 }
 
 page_backup() {
-    for n in {1..8}; do left_out "$n" 'tests/backup/disaster.py runs it'; done
+    for n in {1..9}; do left_out "$n" 'tests/backup runs it'; done
     export CONCLAVE_GATEWAY_HOSTS=127.0.0.1:7100 CONCLAVE_ADDRESS=http://127.0.0.1:7280
     printf '[host]\ndata = "survivor"\nlisten = "127.0.0.1:7100"\n' > host.toml
     serve conclave host --config host.toml --initial-hosts 127.0.0.1:7100 --shards 1
@@ -70,8 +71,8 @@ page_backup() {
     serve conclave gateway --listen 127.0.0.1:7280
     eventually conclave rooms create kept
     stop
-    example 9
     example 10
+    example 11
     serve conclave host --config host.toml
     serve conclave gateway --listen 127.0.0.1:7280
     eventually conclave rooms get kept

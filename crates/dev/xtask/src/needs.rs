@@ -12,9 +12,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::cargo::{self, Cargo};
 use crate::packages::{self, CHART, MESHAGENT, OPENAPI, Pins};
-use crate::programs::{
-    COUNTERPARTS, GRPCURL, GRPCURL_VARIABLE, MINIO_VARIABLE, SEAWEEDFS_VARIABLE, counterpart, minio, seaweedfs,
-};
+use crate::programs::{COUNTERPARTS, GRPCURL, GRPCURL_VARIABLE, SEAWEEDFS_VARIABLE, counterpart, seaweedfs};
 use crate::quick_build::QuickBuild;
 use crate::scale::small_or_full;
 use crate::{checkout, clients, released, setup};
@@ -30,7 +28,6 @@ enum Need<'a> {
     Pinned(&'static Pins),
     Grpcurl,
     SeaweedFs,
-    Minio,
     Counterpart {
         program: &'static str,
         variable: &'static str,
@@ -79,7 +76,6 @@ impl Need<'_> {
         Ok(match name {
             "grpcurl" => Need::Grpcurl,
             "seaweedfs" => Need::SeaweedFs,
-            "minio" => Need::Minio,
             "clients" => Need::ExampleClients,
             "release" => Need::Release,
             _ if setup::lists(name) => Need::System(name),
@@ -92,7 +88,7 @@ impl Need<'_> {
             Need::Pinned(_) => &["nodejs", "python3-venv"],
             Need::ExampleClients => &["nodejs", "python3-venv", "protobuf-compiler"],
             Need::System(package) => std::slice::from_ref(package),
-            Need::Grpcurl | Need::SeaweedFs | Need::Minio | Need::Counterpart { .. } | Need::Release => &[],
+            Need::Grpcurl | Need::SeaweedFs | Need::Counterpart { .. } | Need::Release => &[],
         }
     }
 
@@ -102,7 +98,6 @@ impl Need<'_> {
             Need::Pinned(pins) => Vec::from_iter(pins.found(root, tools).map(|folder| at(pins.variable, folder))),
             Need::Grpcurl => vec![at(GRPCURL_VARIABLE, GRPCURL.installed(tools)?)],
             Need::SeaweedFs => vec![at(SEAWEEDFS_VARIABLE, seaweedfs(tools)?)],
-            Need::Minio => vec![at(MINIO_VARIABLE, minio(tools)?)],
             Need::Counterpart { program, variable } => vec![at(variable, counterpart(program, root, tools)?)],
             Need::ExampleClients => vec![at(clients::VARIABLE, clients::built(root, tools)?)],
             Need::Release => {

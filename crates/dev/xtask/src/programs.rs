@@ -61,14 +61,10 @@ const SEAWEEDFS: Package = Package { name: "seaweedfs", version: "4.18", build: 
 /// Environment variable that gives tests the path of that server's executable.
 pub const SEAWEEDFS_VARIABLE: &str = "CONCLAVE_SEAWEEDFS";
 
-/// An S3-compatible server with Object Lock, used by the `backup` suite.
-const MINIO: Package = Package { name: "minio-server", version: "2025.01.20.14.49.07", build: "*" };
-/// Environment variable that gives tests the path of that server's executable.
-pub const MINIO_VARIABLE: &str = "CONCLAVE_MINIO";
-
-/// The programs of the suite `counterparts`, each with the environment variable that gives tests its folder.
-pub const COUNTERPARTS: [(&str, &str); 4] = [
+/// The programs of `tests/counterparts/README.md`, each with the environment variable that gives tests its folder.
+pub const COUNTERPARTS: [(&str, &str); 5] = [
     ("keycloak", "CONCLAVE_KEYCLOAK"),
+    ("minio", "CONCLAVE_MINIO"),
     ("podman-5", "CONCLAVE_PODMAN"),
     ("postfix", "CONCLAVE_POSTFIX"),
     ("traefik", "CONCLAVE_TRAEFIK"),
@@ -90,12 +86,6 @@ pub const ALL: [&Program; 4] = [&NEXTEST, &CARGO_DENY, &CARGO_MACHETE, &GRPCURL]
 pub fn seaweedfs(tools: &Path) -> Result<PathBuf> {
     let installed = SEAWEEDFS.installed(tools).map(|folder| folder.join("bin/weed"));
     installed.or_else(|error| setup::find("weed", &[]).ok_or(error)).context("SeaweedFS cannot be installed")
-}
-
-/// Installs MinIO if needed and returns the path of its executable.
-pub fn minio(tools: &Path) -> Result<PathBuf> {
-    let installed = MINIO.installed(tools).map(|folder| folder.join("bin/minio"));
-    installed.or_else(|error| setup::find("minio", &[]).ok_or(error)).context("MinIO cannot be installed")
 }
 
 /// Installs one of the [`COUNTERPARTS`] if needed and returns its folder.
