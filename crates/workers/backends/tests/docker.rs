@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use conclave_backends::*;
 use futures::{SinkExt, StreamExt, TryStreamExt, stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -89,7 +89,10 @@ async fn containers(backend: &dyn Backend) -> Result<()> {
         mount("/tools", Source::Image { image: BUSYBOX.into(), subpath: "bin".into() }),
         Mount { read_only: false, ..mount("/scratch", Source::Empty) },
     ];
-    backend.run(web.clone()).await?;
+    tokio::select! {
+        started = backend.run(web.clone()) => started?,
+        () = seems_to_end(backend, "web") => bail!("a worker would have taken its folders away during the start"),
+    };
     assert_eq!(backend.run(web.clone()).await, Err(BackendError::Exists));
     assert_eq!(backend.list(&web.labels).await?.len(), 1);
     backend.logs("web", Logs { follow: true, tail: None }).await?.try_next().await?.context("no log")?;
@@ -125,6 +128,10 @@ async fn containers(backend: &dyn Backend) -> Result<()> {
     assert_eq!(text(backend.logs("web", Logs::default()).await).await?, "up\n");
     assert_eq!(backend.exec("web", Exec::default()).await.err(), Some(BackendError::NotRunning));
     Ok(())
+}
+
+async fn seems_to_end(backend: &dyn Backend, id: &str) {
+    while !matches!(backend.inspect(id).await, Ok(Container { state: State::Exited { .. }, .. })) {}
 }
 
 async fn bad_specs(backend: &dyn Backend) -> Result<()> {

@@ -83,7 +83,12 @@ impl Docker {
 pub fn of_details(details: &Value) -> Option<Container> {
     let status = &details["State"];
     let code = status["ExitCode"].as_i64().map_or(UNKNOWN_CODE, |code| code as i32);
-    let state = state_of(&status["Status"], code, labels::time(status["FinishedAt"].as_str()));
+    let has_started = labels::time(status["StartedAt"].as_str()) > SystemTime::UNIX_EPOCH;
+    let state = match state_of(&status["Status"], code, labels::time(status["FinishedAt"].as_str())) {
+        // A start first creates and removes containers with the same id, to read images. Their end is not the program's.
+        State::Exited { .. } if !has_started => State::Created,
+        state => state,
+    };
     let identity = details["Config"]["Labels"][IDENTITY].as_str()?;
     Some(Container {
         image_id: details["Image"].as_str().map(image_id),
@@ -114,11 +119,23 @@ fn state_of(word: &Value, code: i32, time: SystemTime) -> State {
 mod tests {
     use super::*;
 
+    fn read(mut status: Value, start_time: &str) -> Container {
+        status["StartedAt"] = start_time.into();
+        let labels = json!({IDENTITY: r#"{"id": "a", "project": "p", "labels": {}, "image": "app"}"#});
+        of_details(&json!({"State": status, "Config": {"Labels": labels}})).unwrap()
+    }
+
+    #[test]
+    fn container_that_is_being_removed_has_exited_only_if_it_had_started() {
+        let state = |start_time| read(json!({"Status": "removing", "ExitCode": 0}), start_time).state;
+        assert_eq!(state("0001-01-01T00:00:00Z"), State::Created);
+        assert!(matches!(state("2030-01-31T09:00:00Z"), State::Exited { code: 0, .. }));
+    }
+
     #[test]
     fn container_with_a_health_that_only_podman_knows_is_read() {
         let status = json!({"Status": "stopped", "ExitCode": 137, "OOMKilled": true, "Health": {"Status": "stopped"}});
-        let labels = json!({IDENTITY: r#"{"id": "a", "project": "p", "labels": {}, "image": "app"}"#});
-        let container = of_details(&json!({"State": status, "Config": {"Labels": labels}})).unwrap();
+        let container = read(status, "2030-01-31T09:00:00.123456789+01:00");
         assert!(matches!(container.state, State::Exited { code: 137, .. }));
         assert_eq!(container.exit_reason.as_deref(), Some(OUT_OF_MEMORY));
     }
