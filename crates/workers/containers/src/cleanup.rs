@@ -148,7 +148,7 @@ pub async fn schedule_check(engine: &Engine, name: &Name, run: &str) -> Result<(
 async fn save_and_remove_folders(engine: &Engine, key: &str) -> Result<Option<String>> {
     let loss = folders::finish(engine, key).await.err();
     match &loss {
-        Some(error) if error.code == tonic::Code::Unavailable => return Err(error.clone()),
+        Some(error) if error.is_transient() => return Err(error.clone()),
         Some(error) => tracing::warn!(%error, container = key, "last files of a container did not reach its room"),
         None => {}
     }

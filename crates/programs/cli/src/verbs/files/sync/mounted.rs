@@ -9,14 +9,14 @@ use conclave_edge::refusal;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
 
-use super::{Folder, Remote, Syncer, check};
+use super::{Failures, Folder, Remote, Syncer, check};
 use crate::flags::{FileChoice, Place, SyncFilesArgs};
 
 pub fn open_mounted(client: Client, mounted: SyncedFolder) -> SyncPass {
     let mut kept = None;
     let mut pass = move || -> Result<()> {
         let syncer = kept.take().map_or_else(|| open(&client, &mounted), Ok)?;
-        check(&tokio::runtime::Handle::current().block_on(Box::pin(kept.insert(syncer).pass()))?)
+        check_all(&tokio::runtime::Handle::current().block_on(Box::pin(kept.insert(syncer).pass()))?)
     };
     Box::new(move || pass().map_err(explain))
 }
@@ -53,8 +53,27 @@ fn open(client: &Client, mounted: &SyncedFolder) -> Result<Syncer> {
     Ok(syncer)
 }
 
+/// Prefers a transient error, after which the folder of an ended container is kept for another pass.
+fn check_all(failures: &Failures) -> Result<()> {
+    let mut refusals = failures.values().filter_map(anyhow::Error::downcast_ref::<ClientError>);
+    refusals.find(|error| error.is_transient()).map_or_else(|| check(failures), |error| Err(error.clone().into()))
+}
+
 fn explain(error: anyhow::Error) -> ClientError {
     let failed =
         |error| ApiError::new(ErrorReason::ContainerFailed, format!("a mounted folder is not in step: {error}"));
     error.downcast().unwrap_or_else(|error: anyhow::Error| refusal(failed(error)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pass_fails_transiently_if_one_file_was_refused_for_overload() {
+        let mut failures = Failures::from([("a".into(), anyhow::anyhow!("cannot be read"))]);
+        assert!(!explain(check_all(&failures).unwrap_err()).is_transient());
+        failures.insert("b".into(), refusal(ApiError::overloaded(Duration::from_secs(1))).into());
+        assert!(explain(check_all(&failures).unwrap_err()).is_transient());
+    }
 }
