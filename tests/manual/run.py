@@ -19,7 +19,8 @@ HERE = Path(__file__).absolute().parent
 DOCS = HERE.parent.parent / "docs"
 BLOCK = re.compile(r"(?ms)^ *```(\w+)\n(.*?)^ *```")
 LANGUAGES = ["sh", "js", "toml", "yaml"]
-PAGE_SECONDS = 60
+# Each start of MeshAgent's command line takes 20 s on a busy machine.
+PAGE_SECONDS = 150
 # Exit status of a page that lacks a program.
 SKIPPED = 77
 # Pages that have a cluster of their own, and so can run beside the others.
