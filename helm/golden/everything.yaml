@@ -493,6 +493,8 @@ spec:
               value: "500"
             - name: CONCLAVE_GATEWAY_MAIL_RELAY_CONNECTIONS
               value: "3"
+            - name: CONCLAVE_GATEWAY_MEMORY_MIB
+              value: "256"
             - name: CONCLAVE_GATEWAY_MESH_CLAIM_TTL
               value: "45m"
             - name: CONCLAVE_GATEWAY_MESHAGENT_TOOL_TIMEOUT
@@ -1371,6 +1373,8 @@ spec:
               value: "info,conclave_raft=debug"
             - name: CONCLAVE_HOST_LOG_FORMAT
               value: "json"
+            - name: CONCLAVE_HOST_MEMORY_MIB
+              value: "1024"
             - name: RUST_BACKTRACE
               value: "1"
           envFrom:

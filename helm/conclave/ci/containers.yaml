@@ -16,6 +16,7 @@ config:
     max_cpu_millis: 2000
     memory_mib: 512
     cpu_millis: 500
+    keep_awake: 2h
 mail: {enabled: true, domains: [rooms.example.org]}
 tls:
   nodes: {source: none}

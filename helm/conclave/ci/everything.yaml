@@ -30,7 +30,7 @@ config:
     shard_files_gib: 4
     copy_mib_per_second: 128
     groups_per_host: 2
-  host: {compact_after_entries: 10000000, keep_log_entries: 1000000, log: "info,conclave_raft=debug", log_format: json}
+  host: {compact_after_entries: 10000000, keep_log_entries: 1000000, memory_mib: 1024, log: "info,conclave_raft=debug", log_format: json}
   gateway:
     reflection: true
     page: true
@@ -43,6 +43,7 @@ config:
     log_format: json
     outgoing_allow: [10.20.0.0/16, 10.30.0.1]
     mirror_mib: 128
+    memory_mib: 256
     meshagent_tool_timeout: 5m
     mail_per_hour: 500
     mail_relay_connections: 3

@@ -19,8 +19,13 @@ use crate::chart::manifest::{environment, named, role, write_secret};
 const NOT_USED: [&str; 2] = ["cluster.token", "gateway.mail_relay"];
 
 /// Options that only the Docker back end reads.
-const DOCKER_ONLY: [&str; 4] =
-    ["containers.capabilities", "containers.socket", "containers.folder", "containers.processes"];
+const DOCKER_ONLY: [&str; 5] = [
+    "containers.capabilities",
+    "containers.socket",
+    "containers.folder",
+    "containers.processes",
+    "containers.packet_filter",
+];
 
 /// Options that come with their keys from a Secret, through `gateways.extraEnvFrom`.
 const FROM_SECRET: [&str; 3] = ["gateway.openai_", "gateway.anthropic_", "gateway.livekit_"];
