@@ -4,8 +4,10 @@
 // requests and keeps their order.
 
 import { readFileSync } from "node:fs";
+import { isIP } from "node:net";
 import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
+import { checkServerIdentity } from "node:tls";
 import { fileURLToPath } from "node:url";
 import { credentials, loadPackageDefinition, Metadata, status } from "@grpc/grpc-js";
 import { fromJSON, loadSync } from "@grpc/proto-loader";
@@ -68,11 +70,12 @@ class Patience {
 }
 
 /** Returns TLS credentials for an `https://` address, and plain text for any other address. */
-function credentialsFor(address) {
+function credentialsFor(address, host) {
   if (!address.startsWith("https://")) return credentials.createInsecure();
+  const verify = { checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate) };
   const pem = (variable) => (process.env[variable] ? readFileSync(process.env[variable]) : null);
   // Without a CA file, gRPC trusts the public CAs. Only some gateways ask for a client certificate.
-  return credentials.createSsl(pem("CONCLAVE_TLS_CA"), pem("CONCLAVE_TLS_KEY"), pem("CONCLAVE_TLS_CERT"));
+  return credentials.createSsl(pem("CONCLAVE_TLS_CA"), pem("CONCLAVE_TLS_KEY"), pem("CONCLAVE_TLS_CERT"), verify);
 }
 
 /** A connection to a gateway, with a token. */
@@ -86,8 +89,13 @@ export class Cluster {
       "grpc.keepalive_time_ms": 10_000,
       "grpc.keepalive_timeout_ms": 5_000,
     };
-    const security = credentialsFor(address);
-    const service = (name) => new v1[name](address.replace(/^https?:\/\//, ""), security, options);
+    const target = address.replace(/^https?:\/\//, "");
+    const host = target.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
+    // grpc-js sends the host as the server's name, and Node refuses an IP address there. The certificate must still be
+    // for that address.
+    if (isIP(host)) options["grpc.ssl_target_name_override"] = "gateway.invalid";
+    const security = credentialsFor(address, host);
+    const service = (name) => new v1[name](target, security, options);
     this.rooms = service("RoomService");
     this.queues = service("QueueService");
     this.messages = service("MessagingService");
