@@ -29,7 +29,7 @@ CHECKS = [not_a_server_error, status_code_conformance, content_type_conformance,
 # The names of existing resources. With generated names alone, hardly any request would get past a 404.
 NAMES = {"project": "default", "queue": "jobs", "path": "notes", "key": "count", "secret": "password", "item": "1"}
 NAMES |= {"database": "shop", "table": "orders", "memory": "facts", "schedule": "yearly", "webhook": "github"}
-NAMES |= {"job": "prompts-1"}
+NAMES |= {"job": "prompts-1", "service": "clerk"}
 OPERATOR_PATHS = ("/v1/projects", "/v1/cluster", "/v1/hosts", "/v1/backup")
 CONTENT = [
     ("POST", "", {"metadata": {"team": "a"}}),
@@ -45,6 +45,7 @@ CONTENT = [
     ("POST", "/participants", {}),
     ("POST", "/keys", {"participant": "bob", "scopes": ["messaging.read"]}),
 ]
+SERVICE = "{metadata: {name: clerk}, external: {url: https://clerk.invalid}}"
 # Resources that are slow to create, so a room gets one only for an operation on its kind.
 SLOW_CONTENT = {
     "{database}": ("PUT", "/databases/shop", {}),
@@ -52,6 +53,7 @@ SLOW_CONTENT = {
     "{memory}": ("PUT", "/memories/facts", {}),
     "{webhook}": ("POST", "/incomingWebhooks/github", {"settings": {"queue": "jobs", "sender": "SENDER_GITHUB"}}),
     "{schedule}": ("POST", "/schedules/yearly", {"settings": {"queue": "jobs", "cron": "0 0 1 1 *"}}),
+    "{service}": ("POST", "/services", {"source": {"text": SERVICE}}),
 }
 
 session = requests.Session()
