@@ -6,9 +6,13 @@ import sys
 import tomllib
 from pathlib import Path
 
+# Earlier versions have no build for this Python, and compiling them takes too long.
+FIRST_BUILDS = {"grpcio": "1.84"}
+
 project = tomllib.loads((Path(__file__).parent.parent / "pyproject.toml").read_text())["project"]
 groups = [project["dependencies"], *project["optional-dependencies"].values()]
-pins = [need.replace(">=", "==") for group in groups for need in group]
+lowest = dict(need.split(">=") for group in groups for need in group) | FIRST_BUILDS
+pins = [f"{name}=={version}" for name, version in lowest.items()]
 record = Path(sys.argv[1], "pins.txt")
 if not record.exists() or record.read_text().split() != pins:
     shutil.rmtree(record.parent, ignore_errors=True)
