@@ -68,7 +68,12 @@ export async function certificate(name) {
 export async function startDev(flags = [], settings = {}) {
     const data = temporaryFolder();
     const words = ["dev", "--hosts=1", "--shards=1", "--listen=127.0.0.1:0", `--data=${data}`, ...flags];
-    const node = start([BINARY, ...words], { CONCLAVE_CLUSTER_DISK_RESERVE_MIB: "0", ...settings });
+    return startCluster([BINARY, ...words], settings);
+}
+
+/** Like `startDev`, with any command that runs `conclave dev`. */
+export async function startCluster(command, settings) {
+    const node = start(command, { CONCLAVE_CLUSTER_DISK_RESERVE_MIB: "0", ...settings });
     const [exports] = await node.says(/export .*\n/);
     const variables = Object.fromEntries(exports.matchAll(/(CONCLAVE_\w+)=(\S+)/g).map((match) => match.slice(1)));
     const conclave = (...words) => run([BINARY, ...words], { variables });

@@ -19,7 +19,7 @@ HERE = Path(__file__).absolute().parent
 DOCS = HERE.parent.parent / "docs"
 BLOCK = re.compile(r"(?ms)^ *```(\w+)\n(.*?)^ *```")
 LANGUAGES = ["sh", "js", "toml", "yaml"]
-# Each start of MeshAgent's command line takes 20 s on a busy machine.
+# Three starts of MeshAgent's command line can take over a minute on a busy machine.
 PAGE_SECONDS = 150
 # Exit status of a page that lacks a program.
 SKIPPED = 77
