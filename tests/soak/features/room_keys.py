@@ -1,8 +1,11 @@
 """Creates room keys, uses each once, and revokes them."""
 
 import json
+import math
+import time
 
 from feature import Stored
+from ledger import Period
 from project import Project
 
 import conclave
@@ -28,3 +31,10 @@ class RoomKeys(Stored):
 
     async def delete(self, number: int, value: str) -> None:
         await self.raw.revoke_room_key(v1.RevokeRoomKeyRequest(name=self._names[value]))
+
+    async def verify(self, project: Project, period: Period) -> int:
+        """A restore keeps each revocation that the newest backup knows, and that backup follows all the load."""
+        now = time.monotonic()
+        # This period requires no key, and forbids each one that was ever revoked.
+        await super().verify(project, Period(now, math.inf))
+        return await super().verify(project, Period(period.start, now))
