@@ -14,7 +14,7 @@ import pytest
 SOAK = Path(__file__).parents[1] / "soak"
 sys.path.append(str(SOAK))
 from ledger import Ledger, Period
-from levels import CACHE, DISK, MEMORY, OPEN_FILES, Level
+from levels import CACHE, DISK, MEMORY, OPEN_FILES, STORE_DISK, STORE_FILES, Level
 from outcomes import STATES, check_steps
 
 READ = Period(10, 20)
@@ -76,6 +76,18 @@ def test_steady_growth_is_caught(resource, start, per_hour):
 )
 def test_bounded_use_is_level(curve):
     assert not Level.of(MEMORY, list(map(curve, MINUTES))).is_growing
+
+
+@pytest.mark.parametrize(("resource", "leak_per_hour"), [(STORE_FILES, 40), (STORE_DISK, 150)])
+@pytest.mark.parametrize("compactions", [(9, 23, 37), (13, 18, 22, 36), (1, 12, 26)])
+def test_time_of_compactions_neither_fakes_nor_hides_growth_of_a_store(resource, leak_per_hour, compactions):
+    def level(per_hour):
+        last = [max(at for at in (0, *compactions) if at <= minute) for minute in MINUTES]
+        samples = [100 + 7 * (minute - at) + per_hour * minute / 60 for minute, at in zip(MINUTES, last, strict=True)]
+        return Level.of(resource, samples)
+
+    assert not level(0).is_growing
+    assert level(leak_per_hour).is_growing
 
 
 @pytest.mark.parametrize(("growth", "peak", "is_growing"), [(2, -1, False), (3, 100, True)])

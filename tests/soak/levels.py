@@ -1,7 +1,7 @@
 """Decides whether a resource has levelled off. README.md gives the reasons for the tolerances."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from statistics import fmean, median
 
 #: The share of the time without faults that is not judged.
@@ -25,6 +25,9 @@ MEMORY = Resource("memory, MiB", 0.05, 2, average=median)
 OPEN_FILES = Resource("open files", 0.05, 4)
 CACHE = Resource("cache, MiB", 0, 0, limit=192)
 DISK = Resource("disk, MiB", 0.10, 16)
+#: A store gains files until a compaction merges them, so only its lowest values tell what it keeps.
+STORE_FILES = replace(OPEN_FILES, name="open files, lowest", average=min)
+STORE_DISK = replace(DISK, name="disk, MiB, lowest", average=min)
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,7 @@ from pathlib import Path
 import processes
 from deployment import Deployment
 from harness import Node
-from levels import CACHE, DISK, MEMORY, OPEN_FILES, Level, Resource
+from levels import CACHE, DISK, MEMORY, OPEN_FILES, STORE_DISK, STORE_FILES, Level, Resource
 
 MIB = 1 << 20
 
@@ -21,8 +21,9 @@ class Samples:
 
     def take(self) -> None:
         series, deployment = self._series, self._deployment
+        hosts = {host.name for host in deployment.cluster.hosts}
         for node in deployment.nodes:
-            self._measure(node.name, [node.process.pid])
+            self._measure(node.name, [node.process.pid], STORE_FILES if node.name in hosts else OPEN_FILES)
         for host in deployment.cluster.hosts:
             cache = _cache_bytes(host) / MIB
             series[host.name, CACHE].append(cache)
@@ -30,7 +31,7 @@ class Samples:
         servers = deployment.table_servers
         self._measure("table engines", [pid for server in servers for pid in processes.children(server.process.pid)])
         for owner, folder in deployment.folders.items():
-            series[owner, DISK].append(_disk_bytes(folder) / MIB)
+            series[owner, STORE_DISK if owner in hosts else DISK].append(_disk_bytes(folder) / MIB)
         for prefix in ("files", "backups"):
             series[f"{prefix} in the object store", DISK].append(deployment.store.size_bytes(prefix) / MIB)
 
@@ -44,9 +45,9 @@ class Samples:
             for (owner, resource), values in self._series.items():
                 print(owner, f'"{resource.name}"', *(f"{value:.1f}" for value in values), sep=",", file=out)
 
-    def _measure(self, owner: str, pids: list[int]) -> None:
+    def _measure(self, owner: str, pids: list[int], files: Resource = OPEN_FILES) -> None:
         self._series[owner, MEMORY].append(sum(map(processes.memory_bytes, pids)) / MIB)
-        self._series[owner, OPEN_FILES].append(sum(map(processes.open_files, pids)))
+        self._series[owner, files].append(sum(map(processes.open_files, pids)))
 
 
 def _cache_bytes(host: Node) -> int:
