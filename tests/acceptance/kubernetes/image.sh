@@ -52,6 +52,13 @@ checkout=$1 binary=$2 tags=("${@:3}")
 objcopy --strip-debug "$binary" "$work/build/conclave"
 objcopy --strip-debug "$binary-tables" "$work/build/conclave-tables"
 sed '/^FROM rust/,/^FROM debian/{/^FROM debian/!d}' "$checkout/deploy/Dockerfile" >"$work/Dockerfile"
+# A program of the quick build also needs libraries that are not the system's.
+mapfile -t libraries < <(ldd "$binary" "$binary-tables" | awk '$2 == "=>" && $3 !~ "^(/usr)?/lib" { print $3 }' | sort -u)
+if [ "${#libraries[@]}" -gt 0 ]; then
+    rm -rf "$work/build/libraries"
+    install -D --target-directory "$work/build/libraries" "${libraries[@]}"
+    sed -i '/^USER /i COPY --from=build /libraries /usr/local/lib\nRUN ldconfig' "$work/Dockerfile"
+fi
 for tag in "${tags[@]}"; do
     "${buildah[@]}" build --quiet --pull=false --isolation chroot --from localhost/system:1 \
         --build-context "build=$work/build" --build-arg "VERSION=$tag" --file "$work/Dockerfile" --tag "localhost/conclave:$tag" "$work/build"

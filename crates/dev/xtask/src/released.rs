@@ -1,8 +1,7 @@
 //! Builds the previous release from the git history, and caches its programs next to the target directory.
 //!
-//! Nodes run only beside nodes of that release. The suite `upgrade` starts its clusters with a quick build of it, and
-//! `cargo xtask kube` with an optimised one. Both share their third-party crates with the same build of this version,
-//! as far as the two lock files agree.
+//! Nodes run only beside nodes of that release. The suite `upgrade` and `cargo xtask kube` start their clusters with a
+//! quick build of it, which shares its third-party crates with that of this version as far as the two lock files agree.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,22 +12,10 @@ use anyhow::{Context, Result, ensure};
 use crate::cargo::Cargo;
 use crate::engine;
 use crate::quick_build::QuickBuild;
-use crate::shipped::{self, Programs};
+use crate::shipped::Programs;
 
 pub const VERSION: &str = "0.4.0";
 const COMMIT: &str = "f077c852";
-
-pub fn quick_programs(build: &QuickBuild) -> Result<Programs> {
-    let mut command = build.command_without_packages("build");
-    command.args(["--workspace", "--locked", "--bin=conclave", "--bin", engine::BINARY]);
-    build_if_missing(&build.cargo, "quick", command)
-}
-
-pub fn optimised_programs(cargo: &Cargo) -> Result<Programs> {
-    let mut command = cargo.command("build");
-    command.args(shipped::BUILD);
-    build_if_missing(cargo, "release", command)
-}
 
 /// Checks out the release's sources, and returns their folder.
 pub fn checkout(cargo: &Cargo) -> Result<PathBuf> {
@@ -46,11 +33,14 @@ pub fn checkout(cargo: &Cargo) -> Result<PathBuf> {
     Ok(source)
 }
 
-/// Applies the command `build` to the release's sources. Cargo still runs in this workspace's folder, and so uses this
-/// workspace's `.cargo/config.toml`.
-fn build_if_missing(cargo: &Cargo, profile: &str, mut build: Command) -> Result<Programs> {
-    let folder = cargo.tools().join(format!("conclave-{COMMIT}-{profile}"));
+/// Returns the release's programs, and builds them if they are missing. Cargo still runs in this workspace's folder,
+/// and so uses this workspace's `.cargo/config.toml`.
+pub fn quick_programs(quick: &QuickBuild) -> Result<Programs> {
+    let cargo = &quick.cargo;
+    let folder = cargo.tools().join(format!("conclave-{COMMIT}-quick"));
     if !folder.is_dir() {
+        let mut build = quick.command_without_packages("build");
+        build.args(["--workspace", "--locked", "--bin=conclave", "--bin", engine::BINARY]);
         build.arg("--manifest-path").arg(checkout(cargo)?.join("Cargo.toml"));
         cargo.separate_output(&mut build, "released");
         // The crates of both checkouts could overwrite each other's files. Another compiler wrapper, even the no-op

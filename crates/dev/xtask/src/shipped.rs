@@ -10,7 +10,7 @@ use crate::long_run::printed;
 use crate::{engine, release};
 
 /// Cargo's arguments for the programs that ship. `deploy/Dockerfile` uses the same arguments.
-pub const BUILD: [&str; 6] = ["--release", "--locked", "--package", "conclave-cli", "--package", engine::BINARY];
+const BUILD: [&str; 6] = ["--release", "--locked", "--package", "conclave-cli", "--package", engine::BINARY];
 /// Prints how many crates fit into the memory at once.
 const JOBS: &str = "crates/dev/xtask/scripts/build-jobs.sh";
 /// Name of the file with the licences of third-party code.

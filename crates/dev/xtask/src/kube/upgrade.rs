@@ -11,7 +11,7 @@ use crate::cargo::SUITES;
 use crate::packages::EDITORS;
 use crate::quick_build::Packages;
 use crate::setup::Purpose;
-use crate::{prepared, prepared_quick_build, released};
+use crate::{prepared_quick_build, released};
 
 const GATEWAY_PODS: &str = "pods --selector app.kubernetes.io/component=gateway";
 /// The roles that run as Deployments.
@@ -20,9 +20,10 @@ const ROLES: [&str; 3] = ["tables", "worker", "gateway"];
 const CLIENTS_PROGRAM: &str = "with-many-clients";
 
 pub fn install_released_version(trial: &Trial) -> Result<()> {
-    let cargo = prepared(Purpose::Build)?;
-    let checkout = released::checkout(&cargo)?;
-    trial.cluster.load_image(&cargo, &checkout, &released::optimised_programs(&cargo)?, OLD_TAG)?;
+    let build = prepared_quick_build(Purpose::Build)?;
+    let programs = released::quick_programs(&build)?;
+    let checkout = released::checkout(&build.cargo)?;
+    trial.cluster.load_image(&build.cargo, &checkout, &programs, OLD_TAG)?;
     trial.install_from(&checkout, OLD_TAG)
 }
 
