@@ -14,7 +14,7 @@ import pytest
 SOAK = Path(__file__).parents[1] / "soak"
 sys.path.append(str(SOAK))
 from ledger import Ledger, Period
-from levels import CACHE, DISK, MEMORY, OPEN_FILES, STORE_DISK, STORE_FILES, Level
+from levels import CACHE, DISK, MEMORY, OPEN_FILES, PEAKS, STORE_DISK, STORE_FILES, Level
 from outcomes import STATES, check_steps
 
 READ = Period(10, 20)
@@ -78,7 +78,7 @@ def test_bounded_use_is_level(curve):
     assert not Level.of(MEMORY, list(map(curve, MINUTES))).is_growing
 
 
-@pytest.mark.parametrize(("resource", "leak_per_hour"), [(STORE_FILES, 40), (STORE_DISK, 150)])
+@pytest.mark.parametrize(("resource", "leak_per_hour"), [(STORE_FILES, 25), (STORE_DISK, 75)])
 @pytest.mark.parametrize("compactions", [(9, 23, 37), (13, 18, 22, 36), (1, 12, 26)])
 def test_time_of_compactions_neither_fakes_nor_hides_growth_of_a_store(resource, leak_per_hour, compactions):
     def level(per_hour):
@@ -88,6 +88,14 @@ def test_time_of_compactions_neither_fakes_nor_hides_growth_of_a_store(resource,
 
     assert not level(0).is_growing
     assert level(leak_per_hour).is_growing
+
+
+@pytest.mark.parametrize("resource", PEAKS)
+@pytest.mark.parametrize(("height", "is_growing"), [(lambda _: 150, False), (lambda minute: 15 * minute, True)])
+def test_store_whose_compactions_fall_behind_is_caught_by_its_peaks(resource, height, is_growing):
+    samples = [100 + height(minute) * (minute % 5) / 5 for minute in MINUTES]
+    assert not Level.of(resource, samples).is_growing
+    assert Level.of(PEAKS[resource], samples).is_growing == is_growing
 
 
 @pytest.mark.parametrize(("growth", "peak", "is_growing"), [(2, -1, False), (3, 100, True)])

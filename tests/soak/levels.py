@@ -28,6 +28,11 @@ DISK = Resource("disk, MiB", 0.10, 16)
 #: A store gains files until a compaction merges them, so only its lowest values tell what it keeps.
 STORE_FILES = replace(OPEN_FILES, name="open files, lowest", average=min)
 STORE_DISK = replace(DISK, name="disk, MiB, lowest", average=min)
+#: The lowest values would miss compactions that fall ever further behind.
+STORE_PEAK_FILES = Resource("open files, highest", 0, 0, limit=300, average=max)
+STORE_PEAK_DISK = Resource("disk, MiB, highest", 0, 0, limit=512, average=max)
+#: Each resource that is judged a second time, by its peaks.
+PEAKS = {STORE_FILES: STORE_PEAK_FILES, STORE_DISK: STORE_PEAK_DISK}
 
 
 @dataclass(frozen=True)

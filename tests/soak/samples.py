@@ -9,7 +9,7 @@ from pathlib import Path
 import processes
 from deployment import Deployment
 from harness import Node
-from levels import CACHE, DISK, MEMORY, OPEN_FILES, STORE_DISK, STORE_FILES, Level, Resource
+from levels import CACHE, DISK, MEMORY, OPEN_FILES, PEAKS, STORE_DISK, STORE_FILES, Level, Resource
 
 MIB = 1 << 20
 
@@ -36,7 +36,9 @@ class Samples:
             series[f"{prefix} in the object store", DISK].append(deployment.store.size_bytes(prefix) / MIB)
 
     def levels(self) -> list[tuple[str, Level]]:
-        judged = [(owner, Level.of(resource, values)) for (owner, resource), values in self._series.items()]
+        series = self._series.items()
+        judged = [(owner, Level.of(resource, values)) for (owner, resource), values in series]
+        judged += [(owner, Level.of(PEAKS[low], values)) for (owner, low), values in series if low in PEAKS]
         return sorted(judged, key=lambda pair: pair[1].resource.name)
 
     def save(self, file: Path) -> None:
