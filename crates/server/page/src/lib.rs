@@ -120,7 +120,7 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 }
 
 fn gzip(content: &[u8]) -> std::io::Result<Bytes> {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
     encoder.write_all(content)?;
     Ok(encoder.finish()?.into())
 }
