@@ -4,7 +4,7 @@ import { WATCHED, findActions, visit } from "./forms/crawl.mjs";
 import { changeOneField, each, fillRequired, openDialog, submitButton } from "./forms/dialogs.mjs";
 import { createRecords } from "./forms/records.mjs";
 import { api, assert, press, project, see, test, until } from "./rig.mjs";
-import { dialog, field, panel, submit } from "./steps.mjs";
+import { dialog, field, panel } from "./steps.mjs";
 
 /** Destructive actions that have no stored record to compare: they name something that never changes, or run SQL. */
 const UNCONDITIONAL = /^(Revoke|Rotate|Purge|Run as write|Cancel job|End…|Delete team)|queues\/jobs .*Delete/;
@@ -100,7 +100,9 @@ test("a restore undoes no edit that the comparison has not shown", async () => {
     await press(dialog(page), "Restore");
     await see(page, "the document has changed meanwhile");
     await see(dialog(page), "late");
-    await submit(page, "Restore");
+    // A click this soon after the first could count as the second half of a double click.
+    await dialog(page).getByRole("button", { name: "Restore", exact: true }).press("Enter");
+    await closed();
     assert.doesNotMatch((await raw.describeDocument({ name: NOTES })).json, /seen|late/);
 });
 
