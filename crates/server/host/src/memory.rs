@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use conclave_admission::{Budget, Exceeded, Held, Share};
 use conclave_auth::Claims;
+use conclave_proto::methods::{Kind, Method};
 use conclave_proto::v1::ErrorReason;
 use conclave_types::{ProjectId, RoomName};
 use tokio::sync::Notify;
@@ -37,6 +38,8 @@ pub const CALL_BYTES: usize = 4 << 10;
 pub const CONNECTION_BYTES: usize = 8 << 10;
 /// Cost of a subscription, a frame in progress, a participant or a sender of awareness, besides its payload.
 pub const ENTRY_BYTES: usize = 1 << 10;
+/// Size from which a response counts against its caller's share. A smaller one fits its stream's window.
+pub const LARGE_ANSWER_BYTES: usize = 16 << 10;
 /// Retry delay after a refused connection. A gateway does not wait this long, and so passes the refusal on at once.
 pub const CONNECTION_RETRY: Duration = Duration::from_secs(10);
 /// Range of the pause between two tries of a stream that waits for memory. The pause doubles with each try.
@@ -139,6 +142,12 @@ impl MemoryShare {
     /// request or document therefore gets its turn even in a small budget.
     pub fn check_room(&self, bytes: usize) -> Result<(), Fault> {
         self.find_room(bytes).map_err(|exceeded| self.refusal(exceeded))
+    }
+
+    /// Fails with `OVERLOADED` if a read has made a large answer of `bytes` while this share is full. A check before
+    /// the read is not enough, because any number of reads pass it before the first has an answer.
+    pub fn check_answer(&self, method: &Method, bytes: usize) -> Result<(), Fault> {
+        if method.kind == Kind::Read && bytes >= LARGE_ANSWER_BYTES { self.check_room(0) } else { Ok(()) }
     }
 
     /// Takes `bytes` if [`Self::check_room`] succeeds.

@@ -57,7 +57,9 @@ impl DirectoryService for PublicApi {
         if let Some(ticket) = ticket {
             ticket.finish(Answer { bytes: part.as_ref().map_or(0, Message::encoded_len), has_written: false });
         }
-        Ok(counted(part?, serving.memory.output.of(&claims)))
+        let (part, output) = (part?, serving.memory.output.of(&claims));
+        output.check_answer(&ListRoomsRequest::METHOD, part.encoded_len())?;
+        Ok(counted(part, output))
     }
 
     type WatchLedRoomsStream = BoxStream<WatchLedRoomsResponse>;

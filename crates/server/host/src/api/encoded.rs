@@ -12,12 +12,10 @@ use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 use super::calls::{PublicApi, Unary};
-use crate::memory::MemoryShare;
+use crate::memory::{LARGE_ANSWER_BYTES, MemoryShare};
 
 /// Length of a gRPC message's prefix.
 const PREFIX_BYTES: usize = 5;
-/// Size from which a response counts against its caller's share of memory. A smaller one fits its stream's window.
-const COUNTED_BYTES: usize = 16 << 10;
 
 /// An encoded response with its gRPC prefix, and the share against which it counts.
 pub struct Prefixed(pub Bytes, pub Option<MemoryShare>);
@@ -35,10 +33,14 @@ pub fn start<R: Unary>(
         let request = R::decode(request).map_err(|error| ApiError::new(ErrorReason::Malformed, error.to_string()))?;
         let response = api.unary(claims.clone(), request, bytes).await?;
         let length = response.encoded_len();
+        let share = (length >= LARGE_ANSWER_BYTES).then(|| api.serving.memory.output.of(&claims));
+        if let Some(share) = &share {
+            share.check_answer(&R::METHOD, length)?;
+        }
         let mut prefixed = BytesMut::with_capacity(PREFIX_BYTES + length);
         prefixed.put_uint(length as u64, PREFIX_BYTES);
         response.encode_raw(&mut prefixed);
-        Ok(Prefixed(prefixed.freeze(), (length >= COUNTED_BYTES).then(|| api.serving.memory.output.of(&claims))))
+        Ok(Prefixed(prefixed.freeze(), share))
     })
 }
 

@@ -3,10 +3,18 @@
 use std::time::Duration;
 
 use conclave_auth::Claims;
-use conclave_proto::status::metadata_of;
+use conclave_proto::codec::MessageCodec;
+use conclave_proto::methods::Call;
+use conclave_proto::status::{metadata_of, reason_of_frame};
+use conclave_proto::time::duration_of_ms;
 use conclave_proto::v1::client_frame::Body as Asked;
+use conclave_proto::v1::server_frame::Body;
 use conclave_proto::v1::{self, ErrorReason};
-use tonic::Status;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use tonic::client::Grpc;
+use tonic::transport::Endpoint;
+use tonic::{Status, Streaming};
 
 use crate::calls::{Caller, items, reason, receive};
 use crate::cluster::Cluster;
@@ -93,4 +101,63 @@ async fn receives_and_toolkits_beyond_the_share_are_refused_and_the_session_goes
     }
     ada.send(items(JOBS, &["a"])).await.unwrap();
     assert!(session.next().await.unwrap().reply_to < first_refused, "a waiting receive gets the item");
+}
+
+fn wait_for_toolkit() -> v1::GetToolkitRequest {
+    let wait = Some(duration_of_ms(60_000));
+    v1::GetToolkitRequest { parent: LAB.into(), toolkit: "kit".into(), wait, ..Default::default() }
+}
+
+/// Eight answers with this toolkit fill the 160 KiB that a lone participant has for output.
+fn register_toolkit() -> Asked {
+    let toolkit = v1::Toolkit { name: "kit".into(), description: "a".repeat(20 << 10), ..Default::default() };
+    Asked::RegisterToolkit(v1::RegisterToolkitRequest { parent: LAB.into(), toolkit: Some(toolkit) })
+}
+
+#[tokio::test]
+async fn reads_that_end_together_are_refused_once_their_answers_fill_the_share() {
+    let (cluster, [ada, bob, _]) = start().await;
+    // Nearly all of each answer stays on the host, because the window is small and only the head is read.
+    let endpoint = Endpoint::from_shared(format!("http://{}", cluster.address(0))).unwrap();
+    let channel = endpoint.initial_stream_window_size(1 << 10).connect().await.unwrap();
+    let read_head = async || -> Result<Streaming<v1::GetToolkitResponse>, Status> {
+        let (mut grpc, path) = (Grpc::new(channel.clone()), v1::GetToolkitRequest::METHOD.path.parse().unwrap());
+        grpc.ready().await.unwrap();
+        Ok(grpc.server_streaming(ada.request(wait_for_toolkit()), path, MessageCodec::default()).await?.into_inner())
+    };
+    let mut reads: FuturesUnordered<_> = (0..30).map(|_| read_head()).collect();
+    assert_eq!(reason(&reads.next().await.unwrap().unwrap_err()), ErrorReason::Overloaded, "all the others wait");
+
+    let provider = bob.begin("lab").await.unwrap();
+    provider.ask(1, register_toolkit());
+    let reads: Vec<_> = reads.collect().await;
+
+    let answers = reads.iter().flatten().count();
+    assert!((1..=8).contains(&answers), "{answers}");
+    assert!(
+        reads.iter().filter_map(|read| read.as_ref().err()).all(|status| reason(status) == ErrorReason::Overloaded)
+    );
+    bob.call(wait_for_toolkit()).await.unwrap();
+}
+
+#[tokio::test]
+async fn reads_that_end_together_in_a_session_are_refused_and_the_session_goes_on() {
+    let (_cluster, [ada, bob, _]) = start().await;
+    ada.send(items(JOBS, &["a"])).await.unwrap();
+    let mut session = ada.begin("lab").await.unwrap();
+    (1..=12).for_each(|sequence| session.ask(sequence, Asked::GetToolkit(wait_for_toolkit())));
+    session.settle(13, JOBS).await;
+
+    let provider = bob.begin("lab").await.unwrap();
+    provider.ask(1, register_toolkit());
+    let mut refusals = Vec::new();
+    for _ in 1..=12 {
+        if let Some(Body::Status(status)) = session.next().await.unwrap().body {
+            refusals.extend(reason_of_frame(&status));
+        }
+    }
+
+    assert_eq!(refusals, [ErrorReason::Overloaded; 12 - 8]);
+    session.ask(14, Asked::GetToolkit(wait_for_toolkit()));
+    assert!(matches!(session.reply(14).await, Body::GetToolkit(_)));
 }

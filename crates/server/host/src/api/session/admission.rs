@@ -12,6 +12,8 @@ use conclave_proto::v1::server_frame::Body;
 use conclave_room::operation::SendItems;
 use conclave_telemetry::trace::{self, Passage};
 use conclave_types::{QueueName, Sequence};
+use futures::future::BoxFuture;
+use prost::Message;
 
 use super::Session;
 use super::replies::ReadFuture;
@@ -21,6 +23,7 @@ use crate::api::queues;
 use crate::api::target::{Room, Target};
 use crate::events::feed::{Follow, IfMissing, Subject, Topics};
 use crate::faults::Fault;
+use crate::memory::MemoryShare;
 use crate::queues::admission;
 use crate::queues::consume::MAX_WINDOW;
 use crate::queues::consume::{ClientStreamIdentity, default_consumer_name};
@@ -32,9 +35,13 @@ const SEND_ITEMS: &str = "conclave.v1.QueueService/SendItems";
 
 macro_rules! frames {
     ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
-        async fn validate_request_in_frame(ctx: &Context, body: Asked) -> Result<Admitted<Body>, Fault> {
+        async fn validate_request_in_frame(
+            ctx: &Context,
+            output: &MemoryShare,
+            body: Asked,
+        ) -> Result<Admitted<Body>, Fault> {
             match body {
-                $(Asked::$variant(request) => admit_request(ctx, request).await,)*
+                $(Asked::$variant(request) => admit_request(ctx, output, request).await,)*
                 Asked::Hello(_)
                 | Asked::Ping(_)
                 | Asked::Subscribe(_)
@@ -52,17 +59,35 @@ conclave_proto::for_each_frame!(frames);
 
 /// Validates the request in a session frame in the same way as a unary call. Arranges for the response to be returned
 /// as the body of a reply frame.
-async fn admit_request<R: Handler + Framed>(ctx: &Context, request: R) -> Result<Admitted<Body>, Fault> {
+async fn admit_request<R: Handler + Framed>(
+    ctx: &Context,
+    output: &MemoryShare,
+    request: R,
+) -> Result<Admitted<Body>, Fault> {
     let (room_name, target) = handler::resolve(&ctx.claims, &request)?;
     ctx.check_is_same_room(&room_name)?;
     Ok(match handler::admit(ctx, request, target).await? {
         Admitted::Write(operation, reply) => {
             Admitted::Write(operation, Box::new(|ctx, outcome| reply(ctx, outcome).map(R::reply)))
         }
-        Admitted::Read(work) => Admitted::Read(Box::pin(async move { work.await.map(R::reply) })),
-        Admitted::Receive(work) => Admitted::Receive(Box::pin(async move { work.await.map(R::reply) })),
+        Admitted::Read(work) => Admitted::Read(reply_if_it_fits::<R>(work, output.clone())),
+        Admitted::Receive(work) => Admitted::Receive(reply_if_it_fits::<R>(work, output.clone())),
         Admitted::Done(response) => Admitted::Done(R::reply(response)),
         Admitted::OutcomeUnknown => Admitted::OutcomeUnknown,
+    })
+}
+
+fn reply_if_it_fits<R: Framed>(
+    work: BoxFuture<'static, Result<R::Response, Fault>>,
+    output: MemoryShare,
+) -> ReadFuture {
+    Box::pin(async move {
+        let response = work.await?;
+        Ok(match output.check_answer(&R::METHOD, response.encoded_len()) {
+            Ok(()) => R::reply(response),
+            // As an error, the refusal would end the stream.
+            Err(fault) => Body::Status(fault.into()),
+        })
     })
 }
 
@@ -83,7 +108,7 @@ impl Session {
             }
             _ => None,
         };
-        let admitted = validate_request_in_frame(&self.ctx, body).await?;
+        let admitted = validate_request_in_frame(&self.ctx, &self.outbound.memory, body).await?;
         self.gathered_passages.extend(span.map(Passage::of));
         Ok(admitted)
     }
@@ -170,9 +195,10 @@ impl Session {
         if self.subscriptions.is_empty() {
             return read;
         }
-        let shard = Arc::clone(&self.ctx.shard);
+        let (shard, output) = (Arc::clone(&self.ctx.shard), self.outbound.memory.clone());
         Box::pin(async move {
             let body = read.await?;
+            let _memory = output.charge(body.encoded_len());
             shard.read_barrier().await?;
             Ok(body)
         })
