@@ -16,7 +16,7 @@ use conclave_types::{DeliveryId, Revision, Timestamp};
 use crate::read::ItemView;
 use crate::{
     CancelResult, ConsumerStreamEvent, DeadLetter, DeadLetterReason, DeliveryResult, EarliestDelivery, Failure,
-    FailureKind, ItemOptions, Outcome, QueueSettings, QueueState, Refusal, SettingsPatch,
+    FailureKind, ItemOptions, Outcome, QueueSettings, QueueState, Refusal, RetryOrigins, SettingsPatch,
 };
 
 pub use queue::{Item, Place, Queue};
@@ -486,7 +486,20 @@ impl Model {
             return Outcome::Refused(Refusal::SameQueue);
         }
         let made = self.made();
-        patch.apply(&mut self.queues.entry(name.to_owned()).or_insert(made).settings);
+        let settings = &mut self.queues.entry(name.to_owned()).or_insert(made).settings;
+        // A retry setting that is set to its default is pinned, so that no pool replaces it.
+        let (defaults, mut pinned) = (QueueSettings::default(), settings.origins.pinned_names());
+        for (setting, is_default) in [
+            ("max_attempts", patch.max_attempts.map(|value| value == defaults.max_attempts)),
+            ("backoff", patch.backoff_ms.map(|value| value == defaults.backoff_ms)),
+            ("max_backoff", patch.max_backoff_ms.map(|value| value == defaults.max_backoff_ms)),
+        ] {
+            let Some(is_default) = is_default else { continue };
+            pinned.retain(|other| other != setting);
+            pinned.extend(is_default.then(|| setting.to_owned()));
+        }
+        settings.origins = RetryOrigins::pinning(&pinned);
+        patch.apply(settings);
         Outcome::QueueConfigured { revision: self.next_revision(true) }
     }
 
